@@ -35,7 +35,6 @@ extension Node {
             guard let reply = ground.replicaRead(body) else { return false }
             _ = ground.send(.readReply, id, reply.body, to: peer)
         case .writes: return ground.onWrites(body, from: peer)
-        case .replacements: return ground.onReplacements(body, from: peer)
         case .reads: return ground.onReads(body, from: peer)
         case .gets: return ground.onReads(body, wantingValues: true, from: peer)
         case .promise:

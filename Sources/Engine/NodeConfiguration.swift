@@ -72,8 +72,6 @@ public struct NodeConfiguration: Sendable {
         case blindSearches
         /// An owner promises an operation to keep older writes out, and does not (against C2).
         case forgottenPromises
-        /// An owner lets an operation replace a version that it has not seen (against C2).
-        case blindReplacements
         /// An operation whose leader was lost is done anew, whether it counted or not (against C6).
         case repeatedOperations
         /// A program writes its keys without a commit record (against 0037).

@@ -52,9 +52,6 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
             name: "a quorum took it, and the last owner has what came later: ALL", level: .all,
             replies: [.accepted, .superseded(version(9)), .accepted], end: .written(acks: 3)),
         WriteCase(
-            name: "one took what was to replace a version, another held a different one (C2)",
-            replies: [.accepted, .different, .accepted], end: .written(acks: 2)),
-        WriteCase(
             name: "two down, the third unknown: indefinite", replies: [.unreachable, .unreachable],
             end: .failed(.unavailable, definite: false)),
         WriteCase(
@@ -131,26 +128,6 @@ struct WriteCoordinatorTests {
         #expect(write.receive(.accepted, from: node(1), attempt: version(4)) == .wait)
         #expect(write.acks == 1)
         #expect(write.missing == [node(1), node(2)])
-    }
-
-    @Test("what nobody was asked before counts once another owner held the same (C2)")
-    func replacing() {
-        let all = (0..<3).map { node($0) }
-        var write = WriteCoordinator(
-            owners: all, level: .quorum, version: Self.stamp, stamp: .again, last: all[0])
-        #expect(write.receive(.different, from: all[1], attempt: Self.stamp) == .wait)
-        var other = write
-        #expect(write.receive(.accepted, from: all[2], attempt: Self.stamp) == .store)
-        let end = write.receive(.accepted, from: all[0], attempt: Self.stamp)
-        #expect(end == .finish(.written(Self.stamp, acks: 2)))
-        #expect(write.different == [all[1]] && write.missing == [all[1]])
-
-        let step = other.receive(.different, from: all[2], attempt: Self.stamp)
-        guard case .finish(.failed(let shortfall)) = step else {
-            Issue.record("no end but \(step)")
-            return
-        }
-        #expect(shortfall.isDefinite && other.missing.isEmpty)
     }
 
     @Test("a restamped attempt starts at nothing and reaches its level anew (W2)")

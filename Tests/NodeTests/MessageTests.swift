@@ -42,7 +42,6 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             WriteMessage().encoded(with: record.encoded()),
             WriteMessage(expected: version).encoded(with: record.encoded()),
             WriteMessage(ballot: version).encoded(with: record.encoded(), answers: [1, 2, 3]),
-            WriteMessage(replacing: version).encoded(with: record.encoded(), answers: [4]),
         ]
     ) { bytes in
         WriteMessage.decode(bytes).flatMap { message, record in

@@ -48,12 +48,10 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test(
-        "an owner that forgets a promise, or takes what it should compare first, is found (C2)",
-        arguments: [.forgottenPromises, .blindReplacements] as [NodeConfiguration.PlantedBug])
-    func findsForgottenPromises(_ bug: NodeConfiguration.PlantedBug) {
+    @Test("a promise that an owner forgets is found (C2)")
+    func findsForgottenPromises() {
         var options = SimulationOptions()
-        options.plantedBug = bug
+        options.plantedBug = .forgottenPromises
         let found = (1...100 as ClosedRange<UInt64>).first { seed in
             !Simulation.run(seed: seed, options: options).violations.isEmpty
         }

@@ -51,13 +51,7 @@ package struct Promises: Sendable {
     /// The ballot below which nothing is taken for the key.
     package func ballot(of hash: KeyHash) -> Version? { table[hash]?.ballot }
 
-    /// An operation has built on what the owner holds, and was promised nothing.
-    package mutating func noteReplacement(by ballot: Version, of hash: KeyHash) {
-        noteHighest(ballot, of: hash)
-    }
-
-    /// No operation above this version has built on what the owner held. One of another key may
-    /// count as well.
+    /// No operation above this version was promised the key. One of another key may count as well.
     package func certainlyNone(above version: Version, of hash: KeyHash) -> Bool {
         highest.isEmpty || highest[Self.group(of: hash)] < version.clock
     }

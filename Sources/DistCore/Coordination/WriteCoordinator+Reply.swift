@@ -47,7 +47,7 @@ extension WriteCoordinator.Reply {
     /// The owner neither took the version nor has a better one.
     var isFailure: Bool {
         switch self {
-        case .overloaded, .promised, .different, .refused, .unreachable, .lost, .notOwner: true
+        case .overloaded, .promised, .refused, .unreachable, .lost, .notOwner: true
         case .accepted, .held, .superseded, .forgotten, .fenced: false
         }
     }

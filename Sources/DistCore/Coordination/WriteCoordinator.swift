@@ -22,9 +22,6 @@ package struct WriteCoordinator: Sendable {
         /// It has promised an operation to take nothing older than that writes (C2). Once the
         /// operation is over it can say more: ask it again soon.
         case promised
-        /// The record was to replace another version than the one that it holds, so it stored
-        /// nothing. It takes the record once a majority has made it count.
-        case different
         /// It refused for its own reason and stored nothing. `conflict`: one of the operations that
         /// have made the record is done anew, and the version never was here (C6).
         case refused(Failure.Code)
@@ -256,14 +253,6 @@ extension WriteCoordinator {
         owners.indices.filter { replies[$0] == .overloaded }.map { owners[$0] }
     }
 
-    /// Owners that hold another version than the one that this was to replace.
-    package var different: [NodeID] {
-        owners.indices.filter { replies[$0] == .different }.map { owners[$0] }
-    }
-
-    /// Some other owner has taken the version.
-    package var isTaken: Bool { replies.contains(.accepted) }
-
     /// Whether anything is known of what this owner makes of the attempt.
     package func hasHeard(of owner: NodeID) -> Bool {
         owners.firstIndex(of: owner).map { replies[$0] != nil } ?? false
@@ -428,7 +417,7 @@ extension WriteCoordinator {
         case nil, .accepted, .held, .lost, .forgotten: true
         // It looks whether it has the version before it says so.
         case .refused(.conflict): false
-        case .notOwner, .overloaded, .promised, .different, .refused: wasRepeated
+        case .notOwner, .overloaded, .promised, .refused: wasRepeated
         case .fenced(_, let isNew): !isNew
         case .superseded, .unreachable: false
         }

@@ -172,7 +172,7 @@ package struct Workspace: Sendable {
     /// Pieces that a collection loses and that were read go with the same step. Others are found
     /// later.
     private mutating func replace(_ key: Key, by value: StoredValue?) {
-        if let old = values[key] ?? nil, old.contentType.hasPieces {
+        if values.count > 1, let old = values[key] ?? nil, old.contentType.hasPieces {
             let left = Set(value?.pieceNames ?? [])
             for name in old.pieceNames where !left.contains(name) {
                 let piece = LongList.key(of: name, in: key)

@@ -36,11 +36,6 @@ package struct PeerTable {
         lives += 1
     }
 
-    /// The peer takes what replaces a certain version, and can be reached.
-    func takesReplacements(at place: Int) -> Bool {
-        takesMany(at: place) && all[place].protocolVersion >= ProtocolVersion.replacesVersions
-    }
-
     func position(of id: NodeID) -> Int? {
         var low = 0
         var high = all.count

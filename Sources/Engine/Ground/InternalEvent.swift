@@ -73,10 +73,9 @@ extension Ground {
     /// - Parameters:
     ///   - isAlone: no other record must be there when this one is.
     ///   - answers: see `HandedAnswers`.
-    ///   - replacing: see `PendingWrite.replacing`.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isAlone: Bool = false,
-        answers: [UInt8] = [], replacing: Version? = nil
+        answers: [UInt8] = []
     ) {
         let partition = Partition(of: record.key)
         let owners = topology?.owners(of: partition) ?? []
@@ -89,7 +88,6 @@ extension Ground {
                 PendingWrite(
                     coordinator: coordinator, record: record.encoded(), partition: partition,
                     purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
-                    began: now.instant, ballot: record.version, replacing: replacing,
-                    answers: answers)))
+                    began: now.instant, ballot: record.version, answers: answers)))
     }
 }

@@ -150,7 +150,7 @@ extension Hints {
             switch reply {
             case .accepted, .held, .superseded, .forgotten, .fenced, .notOwner:
                 target.finish(number)
-            case .overloaded, .promised, .different, .refused, .unreachable, .lost:
+            case .overloaded, .promised, .refused, .unreachable, .lost:
                 target.putBack(number)
                 target.backOff(now: ground.now.instant)
             }

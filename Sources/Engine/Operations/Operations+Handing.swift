@@ -2,10 +2,8 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineTransport
 
-/// An owner does the operations of its own clients itself, as long as all owners hold the same
-/// (docs/decisions/0051). When others are ahead of it, and for nodes that do not own the key, one
-/// owner leads, so that nobody is stopped by another one. Any owner can take over at once: what it
-/// must not do wrong, ballots see to.
+/// All nodes hand the operations on a key to the same owner, so that none of them is stopped by
+/// another one. Any owner can take over at once: what it must not do wrong, ballots see to.
 extension Operations {
     mutating func operate(
         _ operation: Operation, on key: Key, _ asker: WaitingOperation.Asker,
@@ -20,46 +18,11 @@ extension Operations {
             return answer(asker, .failure(failure), &ground)
         }
         guard let leader = leader(of: partition, ground) else { return }
-        let waiting = WaitingOperation(operation: operation, asker: asker, deadline: deadline)
-        if leader == ground.id || mayTryOut(operation, on: key, partition, ground) {
-            lead(waiting, on: key, &ground)
-        } else {
-            hand(waiting, on: key, leader, &ground)
+        guard leader != ground.id else {
+            let waiting = WaitingOperation(
+                operation: operation, asker: asker, deadline: deadline)
+            return lead(waiting, on: key, &ground)
         }
-    }
-
-    private func mayTryOut(
-        _ operation: Operation, on key: Key, _ partition: Partition, _ ground: borrowing Ground
-    ) -> Bool {
-        !operation.isSettling && ground.isOwner(of: partition) && ground.isInSync(partition)
-            && ground.agreesAtOnce(partition) && !contention.contains(key, at: ground.now.instant)
-    }
-
-    /// Operations of this node's own clients that it cannot do alone go to the leader.
-    ///
-    /// - Returns: those that this node has to do.
-    mutating func handOver(
-        _ batch: [WaitingOperation], on key: Key, _ ground: inout Ground
-    ) -> [WaitingOperation] {
-        guard let leader = leader(of: Partition(of: key), ground), leader != ground.id else {
-            return batch
-        }
-        var left: [WaitingOperation] = []
-        for waiting in batch {
-            if case .peer = waiting.asker {
-                left.append(waiting)
-            } else {
-                count -= 1
-                hand(waiting, on: key, leader, &ground)
-            }
-        }
-        return left
-    }
-
-    private mutating func hand(
-        _ waiting: WaitingOperation, on key: Key, _ leader: NodeID, _ ground: inout Ground
-    ) {
-        let (operation, asker, deadline) = (waiting.operation, waiting.asker, waiting.deadline)
         let number = ground.nextID()
         let body = Request.operate(key, operation).encoded()
         guard handed.count < ground.limits.pendingOperations,

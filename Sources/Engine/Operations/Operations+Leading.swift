@@ -50,7 +50,6 @@ extension Operations {
     /// so that a long line is a loop of the node.
     mutating func startRound(on key: Key, _ ground: inout Ground) {
         guard let line = lines[key], line.round == nil, !line.isResting else { return }
-        if let doubt = line.doubt { return resolve(doubt, on: key, &ground) }
         let next = line.waiting.prefix(OperationLine.mostTogether)
         lines[key]?.waiting.removeFirst(next.count)
         var batch: [WaitingOperation] = []
@@ -66,69 +65,30 @@ extension Operations {
             if lines[key]?.waiting.isEmpty ?? true { lines[key] = nil }
             return
         }
-        var round = OperationLine.Round(batch: batch)
+        let isNeeded = line.mustPromise || seemsToChange(key, by: batch, &ground)
+        let round = OperationLine.Round(
+            batch: batch, ballot: isNeeded ? ground.clock.nextBallot(at: ground.now.wall) : nil)
         lines[key]?.round = round
-        if line.mustPromise || !tryOut(batch, on: key, &ground) {
-            let left = handOver(batch, on: key, &ground)
-            guard !left.isEmpty else { return close(key) }
-            round = OperationLine.Round(
-                batch: left, ballot: ground.clock.nextBallot(at: ground.now.wall))
-            lines[key]?.round = round
-        } else if lines[key]?.round?.ballot != nil {
-            // It is on its way to the others.
-            return
-        }
         ground.read(key, under: round.ballot, for: .operation, until: round.deadline)
     }
 
     /// A longer value is not worked on twice.
     private static let longestTrial = 4 << 10
-    private static let longestReplaced = 256 << 10
 
-    /// Does the operations to what this node holds. When that changes it and all owners can be
-    /// reached, they get what has become of it at once, and each looks whether it held the same.
-    ///
-    /// - Returns: false when a majority must promise first. A wrong guess costs a round trip.
-    private mutating func tryOut(
-        _ batch: [WaitingOperation], on key: Key, _ ground: inout Ground
+    /// Whether the operations would change what this node holds. A wrong guess costs a round trip.
+    private mutating func seemsToChange(
+        _ key: Key, by batch: [WaitingOperation], _ ground: inout Ground
     ) -> Bool {
-        guard !batch.contains(where: \.operation.isSettling) else { return false }
-        guard batch.contains(where: \.operation.mayWrite) else { return true }
+        guard !batch.contains(where: \.operation.isSettling) else { return true }
+        guard batch.contains(where: \.operation.mayWrite) else { return false }
         let partition = Partition(of: key)
-        guard ground.isOwner(of: partition), ground.isInSync(partition) else { return false }
-        let mayReplace =
-            ground.agreesAtOnce(partition) && !batch.contains(where: \.operation.asksForVersion)
-        guard
-            ground.valueLength(of: key, partition)
-                <= (mayReplace ? Self.longestReplaced : Self.longestTrial)
-        else { return false }
+        guard ground.isOwner(of: partition), ground.isInSync(partition) else { return true }
+        if ground.valueLength(of: key, partition) > Self.longestTrial { return true }
         let stored = ground.stored(key, partition)
         var value = stored.flatMap { $0.isLive(at: ground.now.wall) ? StoredValue($0) : nil }
         var version = stored?.version ?? .zero
         if stored?.kind == .value, value == nil { version = version.whenExpired }
-        var before = value
-        var (answers, hasChanged) = apply(batch, on: key, to: &value, version, &ground)
-        while let wanted = value?.wanted, !wanted.isEmpty {
-            guard mayReplace else { return false }
-            for name in wanted {
-                guard let text = ground.piece(name, of: key) else { return false }
-                before?.texts[name] = text
-            }
-            value = before
-            (answers, hasChanged) = apply(batch, on: key, to: &value, version, &ground)
-        }
-        guard hasChanged else { return true }
-        guard mayReplace else { return false }
-        let ballot = ground.clock.nextBallot(at: ground.now.wall)
-        let isGranted = key.bytes.withUnsafeBytes {
-            ground.grant(PromiseMessage(ballot), on: $0, partition)
-        }
-        guard isGranted else { return false }
-        lines[key]?.round?.ballot = ballot
-        lines[key]?.round?.answers = answers
-        lines[key]?.round?.replacing = stored?.version ?? .zero
-        write(value, instead: before, on: key, under: ballot, &ground)
-        return true
+        return apply(batch, on: key, to: &value, version, &ground).hasChanged
     }
 
     private mutating func apply(
@@ -178,8 +138,6 @@ extension Operations {
             let failure = shortfall.failure(naming: { ground.name(of: $0) })
             return end(key, .failure(failure), &ground)
         }
-        let doubt = lines[key]?.doubt
-        if let doubt, isSettled(doubt, on: key, by: outcome.version ?? .zero, &ground) { return }
         value?.texts = round.pieces.texts
         let before = value
         let hasChanged: Bool
@@ -188,8 +146,7 @@ extension Operations {
             return read(wanted, of: key, outcome, &ground)
         }
         lines[key]?.round = round
-        let mustWrite = doubt != nil || round.batch.contains(where: \.operation.isSettling)
-        guard hasChanged || mustWrite else {
+        guard hasChanged || round.batch.contains(where: \.operation.isSettling) else {
             endPromise(round.ballot, on: key, &ground)
             return end(key, .operated(.ok, version), &ground)
         }
@@ -221,20 +178,6 @@ extension Operations {
         case .failed(let shortfall) where shortfall.isDefinite && shortfall.code == .conflict:
             endPromise(round.ballot, on: key, &ground)
             handBack(key, &ground)
-        // The others held something else: now they are asked first.
-        case .failed(let shortfall) where shortfall.isDefinite && round.replacing != nil:
-            if let ballot = round.ballot {
-                ground.releasePromise(ballot, on: key, Partition(of: key))
-            }
-            contention.note(key, at: ground.now.instant)
-            lines[key]?.mustPromise = true
-            putBack(key)
-        case .failed(let shortfall) where shortfall.code != .timedOut && round.replacing != nil:
-            guard let record = round.record, let replacing = round.replacing else { return }
-            contention.note(key, at: ground.now.instant)
-            lines[key]?.doubt = OperationLine.Doubt(
-                record: record, replacing: replacing, answers: round.answers)
-            putBack(key)
         case .conflict(let newer, isDefinite: false):
             let text = "\(newer) was written at the same time; the operation may have counted"
             end(key, .failure(Failure(.conflict, text, isDefinite: false)), &ground)
@@ -256,10 +199,6 @@ extension Operations {
     /// Answers all operations of the round, each with its own answer unless the round failed.
     mutating func end(_ key: Key, _ response: Response, _ ground: inout Ground) {
         guard let round = lines[key]?.round else { return }
-        var response = response
-        if lines[key]?.doubt != nil, case .failure(let failure) = response {
-            response = .failure(Self.perhaps(failure.code, "an owner that took it does not answer"))
-        }
         ground.metrics.operations += UInt64(round.batch.count)
         for (index, waiting) in round.batch.enumerated() {
             var response = response
@@ -269,13 +208,7 @@ extension Operations {
             answer(waiting.asker, response, &ground)
         }
         count -= round.batch.count
-        close(key)
-    }
-
-    /// The round is over. What has gathered meanwhile is next.
-    private mutating func close(_ key: Key) {
         lines[key]?.round = nil
-        lines[key]?.doubt = nil
         lines[key]?.mustPromise = false
         lines[key]?.defeats = 0
         if lines[key]?.waiting.isEmpty ?? true {
@@ -315,7 +248,6 @@ extension Operations {
     private mutating func rest(_ key: Key, _ ground: inout Ground) {
         guard let defeats = lines[key]?.defeats else { return }
         ground.metrics.operationDefeats += 1
-        contention.note(key, at: ground.now.instant)
         putBack(key)
         lines[key]?.mustPromise = true
         lines[key]?.defeats = defeats + 1

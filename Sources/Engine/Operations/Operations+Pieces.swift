@@ -25,8 +25,11 @@ extension Operations {
         guard let deadline = lines[list]?.round?.deadline else { return }
         var missing: [[UInt8]] = []
         for name in names {
-            if let text = ground.piece(name, of: list) {
-                lines[list]?.round?.pieces.texts[name] = text
+            // No piece is ever written twice.
+            let stored = ground.stored(
+                LongList.key(of: name, in: list), Partition(of: list))
+            if let stored, stored.kind == .value, stored.contentType.isPiece {
+                lines[list]?.round?.pieces.texts[name] = stored.value
             } else {
                 missing.append(name)
             }
@@ -76,19 +79,14 @@ extension Operations {
                 ? LongList.names(in: old.bytes, missingFrom: list.value)
                 : LongList.names(in: old.bytes)
         }
-        guard !records.isEmpty else { return writeLast(list, &ground) }
+        guard !records.isEmpty else {
+            return ground.write(
+                list, for: .operation(key), isAlone: true,
+                answers: lines[key]?.round?.answersForOwners ?? [])
+        }
         lines[key]?.round?.pieces.list = list
         lines[key]?.round?.pieces.open = records.count
         for piece in records { ground.write(piece, for: .piece(key, ballot)) }
-    }
-
-    /// The record of the key itself, which makes the round count.
-    private mutating func writeLast(_ record: Record, _ ground: inout Ground) {
-        lines[record.key]?.round?.record = record
-        guard let round = lines[record.key]?.round else { return }
-        ground.write(
-            record, for: .operation(record.key), isAlone: true, answers: round.answersForOwners,
-            replacing: round.replacing)
     }
 
     mutating func hasWritten(
@@ -112,18 +110,13 @@ extension Operations {
             return end(list, .failure(failure), &ground)
         }
         lines[list]?.round?.pieces.open -= 1
-        if round.pieces.open == 1 { writeLast(record, &ground) }
+        guard round.pieces.open == 1 else { return }
+        ground.write(
+            record, for: .operation(list), isAlone: true, answers: round.answersForOwners)
     }
 }
 
 extension Ground {
-    /// A piece as this node has it; nil when it has none. No piece is ever written twice.
-    mutating func piece(_ name: [UInt8], of list: Key) -> [UInt8]? {
-        let stored = stored(LongList.key(of: name, in: list), Partition(of: list))
-        guard let stored, stored.kind == .value, stored.contentType.isPiece else { return nil }
-        return stored.value
-    }
-
     /// What a key is to hold, as records. That of the key itself comes last, behind new pieces.
     func records(of key: Key, _ value: StoredValue?, under ballot: Version) -> [Record] {
         let folded = value.flatMap {

@@ -18,7 +18,6 @@ struct Operations {
     /// The numbers of those whose leader was lost, by that of the question that owners answer.
     var inquiries: [UInt64: UInt64] = [:]
     var lostPieces = LostPieces()
-    var contention = Contention()
 
     /// Somebody waits for an operation or a program, and for nothing else.
     var isAnswering: Bool {
@@ -62,36 +61,6 @@ struct Operations {
         let ballots =
             lines.values.compactMap(\.round?.ballot) + programs.values.flatMap(\.ballots.values)
         return ballots.min()?.clock
-    }
-}
-
-/// Keys that several nodes have changed at the same moment. For a while only their leader does
-/// operations on them, so that nobody is stopped by another one.
-struct Contention {
-    /// For each group of keys, until when that is so, and for how long it was the last time.
-    private var ends: [(end: Instant, span: Duration)] = []
-
-    private static let groups = 1 << 12
-    private static let shortest = Duration.seconds(5)
-    private static let longest = Duration.seconds(600)
-
-    private static func group(of key: Key) -> Int {
-        Int(truncatingIfNeeded: Mix.hash(key.bytes.span.bytes, seed: 1)) & (groups - 1)
-    }
-
-    func contains(_ key: Key, at now: Instant) -> Bool {
-        !ends.isEmpty && ends[Self.group(of: key)].end > now
-    }
-
-    /// Each time in a row it lasts twice as long.
-    mutating func note(_ key: Key, at now: Instant) {
-        if ends.isEmpty { ends = Array(repeating: (.start, .zero), count: Self.groups) }
-        let group = Self.group(of: key)
-        let (end, span) = ends[group]
-        guard end <= now else { return }
-        let isAgain = span > .zero && now - end < span
-        let next = isAgain ? min(span * 2, Self.longest) : Self.shortest
-        ends[group] = (now + next, next)
     }
 }
 
@@ -148,22 +117,10 @@ struct OperationLine {
     struct Round {
         let batch: [WaitingOperation]
         /// Nil while it only looks: what nothing changes needs no promise.
-        var ballot: Version?
-        /// What this node held when it did the operations without asking the other owners.
-        var replacing: Version?
+        let ballot: Version?
         var answers: [OperationReply] = []
         var pieces = PieceWork()
         var deadline: Instant { batch.map(\.deadline).max() ?? .start }
-        /// Of the key itself, once it was sent.
-        var record: Record?
-    }
-
-    /// What operations made of a version that no other owner is known to have held. One refused it,
-    /// and another one has it or has not. They are the first that wait.
-    struct Doubt {
-        let record: Record
-        let replacing: Version
-        let answers: [OperationReply]
     }
 
     /// So many are done together at most.
@@ -173,7 +130,6 @@ struct OperationLine {
     var round: Round?
     /// The next round writes, as the one before has seen.
     var mustPromise = false
-    var doubt: Doubt?
     /// Rounds in a row that others were ahead of, and whether the line rests after the last one.
     var defeats = 0
     var isResting = false

@@ -15,25 +15,9 @@ extension Ground {
         guard clock.observe(record.version.clock, at: now.wall) else {
             return .refused(.clockSkew)
         }
-        if let version = message.replacing {
-            guard mayReplace(version, by: record) else { return .different }
-            promises.noteReplacement(by: record.version, of: store.hash(of: record))
-        }
         if let refusal = keepAnswers(WriteMessage.answers(in: body), of: record) { return refusal }
         return merge(
-            record, store.hash(of: record), expected: message.expected,
-            ballot: message.replacing == nil ? message.ballot : record.version)
-    }
-
-    /// Whether this owner holds the version that an operation has built on without asking (C2), and
-    /// has promised nothing to others. What is here already or came later is not its question.
-    private func mayReplace(_ version: Version, by record: RecordView) -> Bool {
-        guard configuration.plantedBug != .blindReplacements else { return true }
-        let hash = store.hash(of: record)
-        let stored = store.find(record.key, hash)?.version ?? .zero
-        if stored >= record.version { return true }
-        return stored == version && isInSync(record.partition)
-            && promises.ballot(of: hash) == nil
+            record, store.hash(of: record), expected: message.expected, ballot: message.ballot)
     }
 
     /// The body of the answer to a replica read, whoever coordinates it, and what it says; nil for

@@ -34,30 +34,6 @@ extension Ground {
         return true
     }
 
-    /// What operations of another node make of versions that it has not asked for (C2).
-    mutating func onReplacements(_ body: UnsafeRawBufferPointer, from peer: NodeID) -> Bool {
-        guard let place = peers.position(of: peer) else { return true }
-        var offset = 0
-        while offset < body.count {
-            guard offset + 8 + WriteMessage.size < body.count else { return false }
-            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
-            guard let (_, bytes) = WriteMessage.decode(rest),
-                let record = RecordView.validated(bytes, checkingCRC: false)
-            else { return false }
-            let size = rest.count - bytes.count + record.size
-            let write = UnsafeRawBufferPointer(rebasing: rest[..<size])
-            guard let answer = replicaWrite(write, longestValue: .max) else { return false }
-            let id = body.word(at: offset)
-            if answer == .accepted {
-                peers.all[place].outbox.add(header(of: .written), .written, id)
-            } else {
-                _ = send(.writeReply, id, WriteReplyMessage(answer).encoded(), to: peer)
-            }
-            offset += 8 + size
-        }
-        return true
-    }
-
     /// Questions of another node for versions, or for values. Those that are answered with one go
     /// back together.
     mutating func onReads(

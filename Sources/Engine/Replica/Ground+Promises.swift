@@ -30,18 +30,6 @@ extension Ground {
         return true
     }
 
-    /// All owners can be reached, and are so few that this one and one more are a majority: what
-    /// those two agree on counts (docs/decisions/0051).
-    func agreesAtOnce(_ partition: Partition) -> Bool {
-        guard (1...3).contains(routes.ownerCount), isSoleOwner || time.isKnown else { return false }
-        for owner in 0..<routes.ownerCount {
-            let place = routes.peer(ofOwner: owner, in: partition)
-            guard place == OwnerRoutes.own || place >= 0 && peers.takesReplacements(at: place)
-            else { return false }
-        }
-        return true
-    }
-
     /// What a promise makes of a record; nil when it is merged like any other.
     func answer(
         _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?

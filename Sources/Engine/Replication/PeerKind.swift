@@ -61,8 +61,6 @@ package enum PeerKind: UInt8 {
     /// Many writes, and those of them that an owner has simply taken.
     case writes = 78
     case written = 79
-    /// Many records that replace certain versions. Those taken are answered by `written`.
-    case replacements = 88
     /// Many questions for the version of a key, and the answers.
     case reads = 80
     case versions = 81

@@ -36,9 +36,6 @@ struct PendingWrite {
     var isNew = true
     /// Of the operation that it belongs to: what owners promised to that one does not stop it (C2).
     var ballot: Version?
-    /// What the operation has built on without asking the other owners. Until one of them has taken
-    /// the record, each compares that with what it holds (docs/decisions/0051).
-    var replacing: Version?
     /// Owners that wait for an operation are about to be asked again.
     var asksAgain = false
     /// A read is under way that tells how it ends.

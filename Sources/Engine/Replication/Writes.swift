@@ -113,22 +113,10 @@ struct Writes: ~Copyable {
         guard let write = single[id] else { return }
         let expected = write.isRepair ? write.coordinator.version : nil
         let isForOthers = owners.count > 1 || owners.first != ground.id
-        let replacing = write.coordinator.isTaken ? nil : write.replacing
-        let message =
-            replacing.map { WriteMessage(replacing: $0) }
-            ?? WriteMessage(expected: expected, ballot: write.ballot)
+        let message = WriteMessage(expected: expected, ballot: write.ballot)
         let body = isForOthers ? message.encoded(with: write.record, answers: write.answers) : []
         var answers: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != ground.id {
-            if isFirst, replacing != nil, let place = ground.peers.position(of: owner),
-                ground.peers.takesReplacements(at: place)
-            {
-                let header = ground.header(of: .replacements)
-                body.withUnsafeBytes {
-                    ground.peers.all[place].outbox.add(header, .replacements, id, $0)
-                }
-                continue
-            }
             // Who is dead gets a hint; its outbox would only fill up.
             let isSent =
                 !(isFirst && !ground.isReachable(owner))
@@ -165,14 +153,6 @@ struct Writes: ~Copyable {
         }
         guard let step else { return false }
         if reply == .promised, step == .wait { askAgain(id, &ground) }
-        if reply == .different {
-            // The others may have made it count before this answer came.
-            if single[id]?.isAnswered == true {
-                send(id, to: [owner], isFirst: false, &ground)
-            } else if step == .wait {
-                askAgain(id, after: ground.roundTrip * 2 + .milliseconds(10), &ground)
-            }
-        }
         if step == .wait { lookAround(id, &ground) } else { proceed(id, step, &ground) }
         return true
     }
@@ -188,16 +168,6 @@ struct Writes: ~Copyable {
     /// Owners that had promised to wait for an operation may have done so by now, and a majority
     /// may hold what others have written.
     mutating func askAgainDue(_ id: UInt64, _ ground: inout Ground) {
-        if let write = single[id], write.replacing != nil, !write.isAnswered,
-            !write.coordinator.isTaken, !write.coordinator.different.isEmpty
-        {
-            // One owner holds something else, and the last one is silent: promises must help.
-            if let step = single.update(id, { $0.coordinator.expire(.unavailable) }) {
-                proceed(id, step, &ground)
-            }
-            _ = single.remove(id)
-            return
-        }
         let owners = single.update(id) { write in
             write.asksAgain = false
             let owners = write.coordinator.promised
@@ -230,10 +200,6 @@ struct Writes: ~Copyable {
             guard let write = single[id], !write.isAnswered else { break }
             _ = single.update(id) { $0.isAnswered = true }
             finish(write, with: outcome, &ground)
-            let different = write.coordinator.different
-            if case .written = outcome, !different.isEmpty {
-                send(id, to: different, isFirst: false, &ground)
-            }
         }
         settle(id, &ground)
     }

@@ -129,8 +129,7 @@ extension Simulator {
     private func isWrite(_ frame: [UInt8]) -> Bool {
         frame.withUnsafeBytes { bytes in
             guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
-            let kind = PeerKind(rawValue: header.kind)
-            return [.write, .writes, .replacements].contains(kind)
+            return [PeerKind.write, .writes].contains(PeerKind(rawValue: header.kind))
         }
     }
 

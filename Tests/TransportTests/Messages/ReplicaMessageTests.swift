@@ -85,11 +85,6 @@ struct ReplicaMessageTests {
                 #expect(found.map { Array($0.record) } == record)
             }
         }
-        let body = WriteMessage(replacing: .zero).encoded(with: record, answers: [7])
-        body.withUnsafeBytes { bytes in
-            #expect(WriteMessage.decode(bytes)?.message.replacing == .zero)
-            #expect(Array(WriteMessage.answers(in: bytes)) == [7])
-        }
         for count in 0...WriteMessage.size {
             let body = [UInt8](repeating: 0, count: count)
             #expect(body.withUnsafeBytes { WriteMessage.decode($0) } == nil)

@@ -3,15 +3,13 @@ package import GrepvineDistCore
 /// The versions of the protocol that this build speaks.
 package enum ProtocolVersion {
     /// Versions 1 and 2 had a longer record header and are not spoken any more.
-    package static let supported: ClosedRange<UInt16> = 3...6
+    package static let supported: ClosedRange<UInt16> = 3...5
     /// From this one on, owners send the values of many keys in one frame, and know of which
     /// partitions they may have missed writes.
     package static let sendsValues: UInt16 = 4
     /// From this one on, the clock in the header of an operation that is handed on is no earlier
     /// than the moment at which that was done.
     package static let datesOperations: UInt16 = 5
-    /// From this one on, owners take what replaces a certain version (`WriteMessage.replacing`).
-    package static let replacesVersions: UInt16 = 6
 
     /// The highest version that both sides speak; nil when there is none.
     package static func common(

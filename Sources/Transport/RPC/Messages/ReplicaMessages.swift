@@ -11,9 +11,6 @@ package struct WriteMessage {
     package var expected: Version?
     /// Sent by the operation with this ballot, whose promise does not stop it (C2).
     package var ballot: Version?
-    /// Accept only over this version, `.zero` where nothing is stored: the operation that has made
-    /// the record built on it, and has asked nobody before (C2). Its ballot is that of the record.
-    package private(set) var replacing: Version?
 
     package static let size = 24
 
@@ -23,14 +20,12 @@ package struct WriteMessage {
         self.ballot = ballot
     }
 
-    package init(replacing version: Version) { replacing = version }
-
-    /// - Parameter answers: only of operations.
+    /// - Parameter answers: only with a ballot.
     package func encoded(with record: [UInt8], answers: [UInt8] = []) -> [UInt8] {
-        let answers = ballot ?? replacing == nil ? [] : answers
+        let answers = ballot == nil ? [] : answers
         var body = ByteWriter(capacity: Self.size + answers.count + record.count)
-        let version = replacing ?? ballot ?? expected
-        let kind: UInt64 = replacing != nil ? 3 : ballot != nil ? 2 : expected != nil ? 1 : 0
+        let version = ballot ?? expected
+        let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : 0
         body.write(kind | UInt64(answers.count) << 8)
         body.write(version?.clock.rawValue ?? 0)
         body.write(version?.origin ?? 0)
@@ -54,14 +49,13 @@ package struct WriteMessage {
         let message: WriteMessage
         let head = body.word(at: 0)
         let answers = head >> 8
-        guard answers < UInt64(body.count - size), answers == 0 || head & 0xff >= 2 else {
+        guard answers < UInt64(body.count - size), answers == 0 || head & 0xff == 2 else {
             return nil
         }
         switch head & 0xff {
         case 0: message = WriteMessage()
         case 1: message = WriteMessage(expected: version)
         case 2: message = WriteMessage(ballot: version)
-        case 3: message = WriteMessage(replacing: version)
         default: return nil
         }
         return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(answers))...]))
@@ -84,7 +78,6 @@ package struct WriteReplyMessage {
             case .notOwner(let epoch): (3, epoch, 0)
             case .overloaded: (4, 0, 0)
             case .promised: (8, 0, 0)
-            case .different: (9, 0, 0)
             case .refused(.tooLarge): (5, 1, 0)
             case .refused(.clockSkew): (5, 2, 0)
             case .refused, .unreachable, .lost: (5, 0, 0)
@@ -111,7 +104,6 @@ package struct WriteReplyMessage {
         case 6: reply = .held
         case 7: reply = .forgotten(body.version(at: 8))
         case 8: reply = .promised
-        case 9: reply = .different
         default: return nil
         }
     }
