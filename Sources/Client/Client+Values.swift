@@ -182,7 +182,7 @@ extension Client {
 public enum GrepvineTimeToLive: Hashable, Sendable {
     /// There is no value.
     case absent
-    /// It does not expire.
+    /// The value does not expire.
     case unlimited
     case remaining(Duration)
 }

@@ -50,7 +50,7 @@ extension Node {
         return ground.now
     }
 
-    /// The same for somebody who only looks.
+    /// The wall time that this node goes by when its clocks say `raw`, without advancing the node.
     package func wall(at raw: Moment) -> WallTime {
         var time = ground.time
         return time.moment(raw).wall

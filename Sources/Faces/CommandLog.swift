@@ -53,7 +53,7 @@ package final class CommandLog {
 
     struct Usage {
         var calls: UInt64 = 0
-        /// Those that waited, and for how many microseconds in all.
+        /// Calls that waited, and for how many microseconds in all.
         var waits: UInt64 = 0
         var waited: UInt64 = 0
         /// By the number of binary digits of the microseconds.
@@ -166,7 +166,7 @@ package final class CommandLog {
         return (line + [13, 10], monitors.sorted())
     }
 
-    /// Of what MONITOR shows, in bytes.
+    /// Maximum length of an argument that MONITOR shows, in bytes.
     private static let longestWord = 1024
 }
 

@@ -29,7 +29,7 @@ struct RESPCommandSpec: Sendable {
     let group: String
     let summary: String
     let action: Action
-    /// Its place in the table.
+    /// The command's index in the table.
     private(set) var number = 0
 
     init(

@@ -30,7 +30,7 @@ struct Asking {
     let form: RESPForm
     /// Requests in all, and how many of them were made.
     let parts: Int
-    /// It begins when the commands before it are answered, and those behind it begin when it is.
+    /// The command waits until earlier ones are answered, and later ones wait for its answer.
     let standsAlone: Bool
     var begun = 0
     /// The number of the first one.

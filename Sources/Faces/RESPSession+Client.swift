@@ -214,7 +214,7 @@ extension RESPSession {
 }
 
 extension ClientFilter {
-    /// Of CLIENT KILL with filters. The asker is left out unless SKIPME is `no`.
+    /// Parses the filters of CLIENT KILL. The asker is left out unless SKIPME is `no`.
     init(
         killing arguments: RESPSession.Arguments, by asker: UInt64
     ) throws(RESPArgumentError) {
@@ -237,7 +237,7 @@ extension ClientFilter {
         }
     }
 
-    /// Of CLIENT LIST [TYPE type] [ID id …].
+    /// Parses CLIENT LIST [TYPE type] [ID id …].
     init(_ arguments: RESPSession.Arguments) throws(RESPArgumentError) {
         self.init(ids: nil)
         var index = 2

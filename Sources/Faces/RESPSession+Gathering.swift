@@ -39,7 +39,7 @@ extension RESPSession {
         var length = 0
         /// Behind them somebody speaks HTTP.
         var isHTTP = false
-        /// Of the command behind them.
+        /// Why the command after the batch was refused.
         var refusal: RESPRefusal?
         var error: RESPProtocolError?
         /// There is no further whole command.
@@ -82,7 +82,7 @@ extension RESPSession {
         return gathered
     }
 
-    /// Of the keys behind the first one of each command of the batch.
+    /// Hashes of the keys after the first in each command of the batch.
     func furtherHashes(_ node: borrowing Node) -> [RecordStore.Prefetch] {
         var hashes: [RecordStore.Prefetch] = []
         for parsed in batch where parsed.command.count > 2 && parsed.name != Self.set {

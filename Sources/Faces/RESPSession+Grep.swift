@@ -109,7 +109,7 @@ extension RESPSession {
 extension GrepAsk {
     private static let equals = UInt8(ascii: "=")
 
-    /// Of `GREP pattern option …`; options are words in any case.
+    /// Parses `GREP pattern option …`; options are words in any case.
     init(command arguments: RESPSession.Arguments) throws(GrepOptionError) {
         try self.init(pattern: Array(arguments[1]))
         var index = 2

@@ -22,9 +22,10 @@ struct KeyCollection {
     let filter: KeyFilter
     /// RANDOMKEY.
     let needsOne: Bool
-    /// Of few keys one is picked from all. Of many any will do, beginning somewhere in the middle.
+    /// Whether all keys are collected. RANDOMKEY does so when there are few; among many, it starts
+    /// somewhere in the middle and takes any.
     let isOfAll: Bool
-    /// It has gone on from the beginning.
+    /// The scan has wrapped around to the beginning.
     private var hasTurned = false
     private(set) var keys: [Key] = []
     private var bytes = 0

@@ -83,7 +83,7 @@ extension RESPSession {
         }
     }
 
-    /// The same about keys as the three numbers, in the words of Redis 7.
+    /// Appends a command's first key, last key and step as a key specification of Redis 7.
     private func append(keysOf spec: RESPCommandSpec, _ output: inout IOBuffer) {
         guard spec.keys.first > 0 else { return output.appendArrayHeader(0) }
         output.appendArrayHeader(1)

@@ -15,7 +15,7 @@ struct Transaction {
 /// What WATCH has seen.
 struct Watch {
     var keys: [Key] = []
-    /// Of the keys whose answers are there, in their order, also of what has deleted them.
+    /// Versions of the watched keys answered so far, in order, including those of tombstones.
     var versions: [Version] = []
 }
 

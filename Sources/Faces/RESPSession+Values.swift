@@ -105,7 +105,7 @@ extension RESPSession {
         ask(Asking(.expiry(.never), .persisted, parts: 1), arguments, node: &node, output: output)
     }
 
-    /// They read elements, which may lie in other records.
+    /// Commands that read elements, which may be stored in other records.
     private static let readingElements = Set(
         Operation.commands.filter {
             !$0.isWrite && ["hash", "list", "set", "sortedset", "stream"].contains($0.group)

@@ -13,7 +13,7 @@ package import GrepvineTransport
 package final class RESPSession {
     package let id: UInt64
     let address: String
-    /// Of this end of the connection.
+    /// The local address of the connection.
     package var ownAddress = ""
     let started: Instant
     /// Shared by the Redis clients of a node.
@@ -28,11 +28,11 @@ package final class RESPSession {
     @exclusivity(unchecked) var queue = ReplyQueue()
     /// The command at the head of the input, when its keys are asked for piece by piece.
     @exclusivity(unchecked) var asking: Asking?
-    /// It has subscribed to something.
+    /// The client has subscribed to something.
     var isListening = false { didSet { noteMode() } }
     /// Open since MULTI.
     var transaction: Transaction? { didSet { noteMode() } }
-    /// It keeps values in its own memory.
+    /// The client caches values in its own memory (CLIENT TRACKING).
     var isTracking = false { didSet { noteMode() } }
     /// Chosen with SELECT.
     var database = 0 { didSet { noteMode() } }
@@ -59,7 +59,7 @@ package final class RESPSession {
     /// So many of the next commands are those of a transaction, and whether each of them waits for
     /// the one before.
     @exclusivity(unchecked) var transactionRest = (count: 0, isInOrder: false)
-    /// Of the oldest command, when some of its keys were replied to already.
+    /// The partial result of the oldest command, when some of its keys are already answered.
     @exclusivity(unchecked) var tally = Tally()
     /// The node has no room for what comes next: it is to be tried again once it has.
     @exclusivity(unchecked) package internal(set) var isStarved = false
@@ -75,7 +75,7 @@ package final class RESPSession {
 
     @exclusivity(unchecked) var decoder: RESPCommandDecoder
     @exclusivity(unchecked) var batch: [Parsed] = []
-    /// Of the keys of the batch.
+    /// Hashes of the keys in the batch.
     @exclusivity(unchecked) var hashes: [RecordStore.Prefetch] = []
     /// Parsed by `prepare`, for the next `receive` to execute.
     @exclusivity(unchecked) var prepared: Gathered?
@@ -129,7 +129,7 @@ package final class RESPSession {
     /// What stands alone is not answered yet.
     private var isBarred: Bool { standingAlone != nil && !queue.isEmpty }
 
-    /// It waits for something that others may do at any time.
+    /// The client is blocked, waiting for something that others may do at any time.
     package var isPatient: Bool { standingAlone.flatMap { programs[$0]?.patience } != nil }
 
     package var isIdle: Bool { queue.isEmpty && asking == nil && !wait.isOn }

@@ -8,8 +8,8 @@ package struct ValueWait {
         case found([ColdValue])
         /// Somebody reads them.
         case reading
-        /// They came, and may be gone again by the time they are looked at: then the node itself
-        /// reads them.
+        /// The cold values were loaded. If they are gone again by the time they are used, the node
+        /// reads them itself.
         case over
     }
 

@@ -20,7 +20,7 @@ struct SeedContacts: Sendable {
     struct Name: Sendable {
         let address: Address
         var lastAsked: Instant?
-        /// It stands for this node, besides others perhaps.
+        /// The name resolves to this node, and perhaps to others too.
         var leadsHome = false
     }
 

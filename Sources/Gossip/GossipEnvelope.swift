@@ -27,7 +27,7 @@ package struct GossipEnvelope: Sendable {
     static let magic: UInt32 = 0x5047_5647  // "GVGP"
     static let checksumSize = 4
 
-    /// Of bytes that begin like a datagram of ours, whatever follows.
+    /// The format of bytes that begin like a gossip datagram, whatever follows.
     package static func format(of bytes: ArraySlice<UInt8>) -> Format? {
         var reader = ByteReader(bytes)
         guard reader.readUInt32() == magic, let number = reader.readUInt8() else { return nil }

@@ -36,7 +36,7 @@ extension Membership {
         }
     }
 
-    /// Those who were not asked to be kept are forgotten in the end.
+    /// When a member is forgotten; never, if it is marked to be kept.
     private func forgetTime(at index: Int) -> Instant {
         table.peers[index].isKept
             ? .distantFuture : table.peers[index].since + configuration.forgetAfter

@@ -148,7 +148,7 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// These members, and no others, are never forgotten: those of the topology (S3).
+    /// Sets which members are never forgotten: those of the topology (S3).
     package mutating func keep(_ ids: [NodeID]) {
         kept = Set(ids)
         for index in table.peers.indices {

@@ -114,7 +114,7 @@ struct Probing: Sendable {
         relays.firstIndex { $0.nonce == nonce }.map { relays.remove(at: $0) }
     }
 
-    /// Those whose origins wait for a word by now; each is returned once.
+    /// Unanswered relays whose requesters are due a nack by now; each is returned once.
     mutating func takeUnanswered(by now: Instant) -> [Relay] {
         var unanswered: [Relay] = []
         for index in relays.indices {

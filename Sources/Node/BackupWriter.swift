@@ -100,7 +100,7 @@ package struct BackupWriter {
 package struct BackupManifest: Hashable, Sendable {
     package let began: WallTime
     package let keys: Int
-    /// Of values.
+    /// Total size of the values, in bytes.
     package let bytes: Int
     package let files: Int
     /// Partitions that are not in it.

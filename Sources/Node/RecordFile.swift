@@ -12,7 +12,7 @@ package import GrepvineStorage
 package struct RecordFile: Sendable {
     package let owner: NodeID
     package let records: KeptSegment
-    /// Its first bytes are not what was written there.
+    /// The file's first bytes are not what was written there.
     let isHeadDamaged: Bool
     /// Bytes that are missing at its end.
     package let missing: Int

@@ -22,7 +22,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
     var owner: NodeID
     /// Files that take records, by serial.
     private var descriptors: [UInt64: Int32] = [:]
-    /// Those with bytes that may not be on the disk yet.
+    /// Serials of the files with bytes that may not be on the disk yet.
     private var unsynced: Set<UInt64> = []
     /// Files that take no more records, and are open until they are on the disk; then their
     /// descriptors.
@@ -35,7 +35,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
     private(set) var refusal: (reason: String, size: Int, again: Instant)?
     /// The latest such reason, for people, and how much room was missing.
     private var lastRefusal: (reason: String, size: Int, time: Instant)?
-    /// Of each file, in bytes.
+    /// Size of each file in bytes, by serial.
     private var sizes: [UInt64: Int] = [:]
     /// How far files hold at least zeroes: there a sync costs a third less, because the file system
     /// has nothing to note.

@@ -108,7 +108,7 @@ extension Server {
         }
     }
 
-    /// They still get what they are owed, and whoever asked for it gets the answer first.
+    /// Disconnects the matching clients once they have their replies. The asker is answered first.
     private func disconnect(_ filter: ClientFilter, for id: RequestID) {
         guard let asker = sessions[id.session] else { return }
         let clients = found(filter)

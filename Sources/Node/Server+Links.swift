@@ -21,7 +21,7 @@ struct Link {
     /// A connection that is not made by then will not be soon: the kernel would ask again ever more
     /// rarely, while the peer may be back any moment.
     static let connecting = Duration.seconds(1)
-    /// The same for the peer's welcome, which takes its turn among other work.
+    /// How long to wait for the peer's welcome, which takes its turn among other work.
     static let greeting = Duration.seconds(3)
     /// Longest time for which a peer may not confirm what it is sent.
     static let silence = Duration.seconds(4)

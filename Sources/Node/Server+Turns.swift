@@ -13,8 +13,8 @@ extension Server {
         line.append(session)
     }
 
-    /// Those that had their share of the last turn go on, and as many of those that wait for room
-    /// in the node as there is room for. Who needs more goes to the end of the line.
+    /// Resumes the sessions that used up their share of the last turn, and as many waiting ones as
+    /// the node has room for. A session that needs more goes to the end of the line.
     func takeTurns() {
         let ready = goingOn
         goingOn = []

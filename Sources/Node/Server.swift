@@ -165,8 +165,8 @@ public final class GrepvineServer: @unchecked Sendable {
         try self.init(configuration, log: LogWriter(node: configuration.node.name))
     }
 
-    /// The same, and `log` is given every event. It is called on the node's own thread, which waits
-    /// for it: hand the event on, and do nothing long.
+    /// Binds everything and makes the node, passing every log event to `log`. That closure blocks
+    /// the node's own thread: hand the event on, and do nothing slow.
     public convenience init(
         _ configuration: GrepvineServerConfiguration,
         log: @escaping @Sendable (NodeLogEvent) -> Void

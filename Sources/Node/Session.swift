@@ -24,7 +24,7 @@ final class Session {
     @exclusivity(unchecked) var isTouched = false
     /// The caller is another node, and does not count as a client.
     @exclusivity(unchecked) var isPeer = false
-    /// It was let in although as many clients were there as may be.
+    /// The connection was accepted although the client limit had been reached.
     var isSpare = false
     /// Send what is left and close.
     @exclusivity(unchecked) var isEnding = false
@@ -127,7 +127,7 @@ final class Session {
         }
     }
 
-    /// The same for a GET or SET of a Redis client.
+    /// Delivers the reply to a Redis client's GET or SET that could not be answered at once.
     func deliver(
         _ reply: PlainReplies.Reply, of replies: borrowing PlainReplies, node: inout Node
     ) {

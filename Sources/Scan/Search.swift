@@ -94,7 +94,7 @@ package struct Search {
     /// What was done so far.
     var work: SearchWork { scan.work }
 
-    /// The same search for somebody else, from here on.
+    /// A copy of this search that continues from here for another task.
     func forked(for task: SearchTask) -> Search {
         var copy = self
         copy.task = task

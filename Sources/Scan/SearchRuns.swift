@@ -12,7 +12,7 @@ package struct SearchRuns {
         var task: SearchTask
         let end: Instant
         var run: UInt64
-        /// Its own, once the run has its first hits.
+        /// The member's own search, once the run has its first hits.
         var search: Search?
         /// Batches that may be made before more are asked for.
         var credit = SearchRuns.ahead + 1
@@ -100,7 +100,7 @@ package struct SearchRuns {
         members[id]?.credit = credit + 1
     }
 
-    /// It is told something.
+    /// Uses up one of a member's credits for a report sent to it.
     private mutating func spend(_ id: UInt64) {
         guard let credit = members[id]?.credit, credit > 0 else { return }
         members[id]?.credit = credit - 1
@@ -173,7 +173,7 @@ extension SearchRuns {
         return work(on: member.run, clock, isCancelled)
     }
 
-    /// It was cancelled while it was worked on.
+    /// The report for a search that was cancelled while it was running.
     private mutating func withdrawn(_ report: SearchReport) -> SearchReport {
         if let report = cancel(report.id) { return report }
         var report = report

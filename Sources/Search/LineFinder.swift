@@ -67,7 +67,7 @@ struct LineFinder: Sendable {
         set { pace.isOver = newValue }
     }
 
-    /// It was told to stop: what it found since then is not all.
+    /// The finder was told to stop: its results since then are incomplete.
     var isStopped: Bool { pace.isStopped }
 
     init(_ query: GrepQuery) throws(PatternError) {

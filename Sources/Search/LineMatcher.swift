@@ -33,7 +33,7 @@ package struct LineMatcher: Sendable {
         set { finder.isOver = newValue }
     }
 
-    /// It was told to stop: what it found in the last document is not whole, and of no use.
+    /// The matcher was told to stop: its results for the last document are incomplete and useless.
     /// Mutating, so that nobody copies the whole matcher to ask.
     package var isStopped: Bool { mutating get { finder.isStopped } }
 

@@ -21,7 +21,7 @@ package struct SimulationReport: Sendable {
     package let calls: Int
     package let succeeded: Int
     package let greps: Int
-    /// Of those, the ones that named what is certain and were whole.
+    /// Greps that named versions known to be written and returned complete results.
     package let wholeReads: Int
     /// Programs that wrote to several keys.
     package let transfers: Int

@@ -35,7 +35,7 @@ struct EvictionMemory {
 
     var bytes: Int { table?.footprint ?? 0 }
 
-    /// The same on all nodes; never 0.
+    /// A hash of the key that is the same on all nodes; never 0.
     static func name(of key: UnsafeRawBufferPointer) -> UInt64 {
         max(1, Mix.hash(key.bytes, seed: seed))
     }

@@ -41,7 +41,7 @@ package struct KeyEvents {
         events.append(Event(key: Key(Array(key)), partition: partition, kind: kind))
     }
 
-    /// Those since the last call.
+    /// Takes the events recorded since the last call.
     package mutating func take() -> [Event] {
         defer { events = [] }
         return events

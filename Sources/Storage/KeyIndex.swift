@@ -37,7 +37,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     private static let emptyBytes = Partition.count * MemoryLayout<IndexTable>.stride
 
-    /// Of them those that grow with the keys.
+    /// Bytes of the key index that grow with the number of keys.
     var pageBytes: Int { bytes - Self.emptyBytes }
 
     func hash(of key: UnsafeRawBufferPointer, _ partition: Partition) -> KeyHash {
@@ -144,7 +144,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         insert(hash, hash.fingerprint << 48 | address.bits, bases)
     }
 
-    /// The same for a slot that is made already.
+    /// Adds a key that is not there, given its already encoded slot.
     mutating func insert(_ hash: KeyHash, _ slot: UInt64, _ bases: SegmentBases) {
         let table = tables + hash.tableNumber
         bytes += makeRoom(in: table, hash, bases)

@@ -38,8 +38,8 @@ package final class MemorySegment: @unchecked Sendable {
         #endif
     }
 
-    /// The same in a file of `directory` that nobody else ever sees: the system may write it there
-    /// and use the memory for something else. Nil when it has no room.
+    /// Makes a segment backed by a private file in `directory`, so that the system may page it out
+    /// and reuse the memory. Nil when there is no room.
     package init?(bytes: Int, in directory: String) {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
@@ -78,8 +78,8 @@ package final class MemorySegment: @unchecked Sendable {
         return true
     }
 
-    /// Of a segment in a file: the process lets go of the pages that it has looked at. The system
-    /// keeps them as long as it has room.
+    /// Releases the pages of a file-backed segment that the process has touched. The system caches
+    /// them as long as it has room.
     package func letPagesGo() { madvise(base, footprint, MADV_DONTNEED) }
 
     /// All that records may take. Only who has made the segment and given it to nobody may write.

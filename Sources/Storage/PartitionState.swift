@@ -4,9 +4,9 @@ import GrepvineDistCore
 struct PartitionState {
     var digest = PartitionDigest.empty
     var values = 0
-    /// Of those values the ones that are parts of long lists.
+    /// The number of values that are pieces of long collections.
     var pieces = 0
-    /// Of those values the ones of databases other than 0 (`Database`).
+    /// The number of values in databases other than 0 (`Database`).
     var ofOthers = 0
     var tombstones = 0
     var tombstoneBytes = 0

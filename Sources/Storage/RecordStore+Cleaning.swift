@@ -8,7 +8,7 @@ struct Cleaner {
     var position = 0
     /// Bytes of segments that merges have earned the cleaner to walk.
     var debt = 0
-    /// Of a victim on the disk: so far the system has it in its memory.
+    /// How far a victim on the disk has been read into the page cache.
     var readUpTo = 0
     var copiedBytes: UInt64 = 0
     /// The last wall time that the store was told.

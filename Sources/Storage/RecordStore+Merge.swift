@@ -18,8 +18,8 @@ extension RecordStore {
             hash, expected, isCopy: false)
     }
 
-    /// The same for a record that arrived as bytes and was validated. A copy of what another owner
-    /// holds may be a delete that is older than what went for room: all owners must have it.
+    /// Merges a record that arrived as bytes and was validated. A copy of what another owner holds
+    /// may be a delete that is older than what went for room: all owners must have it.
     package mutating func merge(
         _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
         isCopy: Bool = false

@@ -50,7 +50,7 @@ extension RecordStore {
         return state.tombstones > 0 ? HybridClock(rawValue: state.earliestPurge) : nil
     }
 
-    /// Of what is stamped up to `limit`: one walk over the partition.
+    /// The digest of the records stamped up to `limit`: one walk over the partition.
     package func digest(
         of partition: Partition, upTo limit: HybridClock
     ) -> PartitionDigest {

@@ -14,7 +14,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var segments: SegmentTable
     let partitions: UnsafeMutablePointer<PartitionState>
     var totals = PartitionState()
-    /// Of databases other than 0, by their numbers.
+    /// Sizes of the databases other than 0, by number.
     package internal(set) var databases: [Int: DatabaseSize] = [:]
     var cleaner = Cleaner()
     var expiryWalk = ExpiryWalk()
@@ -59,7 +59,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// The same for a batch of any length, a part at a time: call it before each item is needed.
+    /// Prefetches a batch of any length, a part at a time: call it before each item is needed.
     @inline(__always)
     package func prefetch(_ batch: [Prefetch], before index: Int) {
         guard index % Self.fetchedAtOnce == 0 else { return }
@@ -89,7 +89,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
-    /// The same for a reader: what is read stays longer when the store evicts (E1). One store to a
+    /// Finds a record and marks it as read, so that it is evicted later (E1). Costs one store to a
     /// line that is in the cache already, and only if nobody read the key for a while.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
@@ -144,7 +144,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
     var allocatedBytes: Int { segments.mappedBytes + segments.bitmapBytes + indexBytes }
-    /// Of the key index, of the indexes for searches, and of what is remembered of evictions.
+    /// Bytes taken by the key index, the search indexes and what is remembered of evictions.
     var indexBytes: Int { index.bytes + segments.searchIndexBytes + evictor.memory.bytes }
 
     /// Everything as of now, for other threads: each key once, in no particular order.

@@ -81,7 +81,7 @@ package struct RecordView {
         UnsafeRawBufferPointer(start: start + RecordLayout.header, count: keyLength)
     }
 
-    /// Of a cold record this waits for the disk when its bytes are not in the system's memory.
+    /// The value's bytes. Reading a cold value waits for the disk unless it is in the page cache.
     package var value: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
             start: whole + valueStart, count: valueLength)

@@ -22,7 +22,7 @@ package protocol SegmentKeeper: Sendable {
 package struct KeptSegment: Sendable {
     package let serial: UInt64
     package let segment: MemorySegment
-    /// Its bytes are read from the disk when somebody looks at them.
+    /// The segment's bytes are read from the disk on demand.
     package let isCold: Bool
     /// Records in it, dead ones too.
     package private(set) var count = 0
@@ -68,7 +68,7 @@ package struct KeptOutcome: Sendable {
     package var damaged: [Range<Int>] = []
     /// Bytes behind the last record that are something else: it was being written.
     package var torn = 0
-    /// Of the latest record.
+    /// The stamp of the latest record.
     package var latest = HybridClock(rawValue: 0)
     /// What the node had written in between for itself, by its own count, in no order.
     package var notes: [(number: UInt64, bytes: [UInt8])] = []
@@ -271,7 +271,7 @@ extension KeptSegment {
         Records(segment: segment, tail: tail, damaged: damaged[...])
     }
 
-    /// The same once there are records in the damaged places.
+    /// All records of the segment, once its damaged ranges have been filled with records.
     fileprivate var mendedRecords: Records { Records(segment: segment, tail: tail, damaged: []) }
 
     package struct Records: Sequence, IteratorProtocol {

@@ -11,7 +11,7 @@ package struct SegmentSnapshot: Sendable {
     package let index: SearchIndex?
     /// No other segment of the store has it.
     package let serial: UInt64
-    /// Its bytes are read from the disk, and may have been damaged there.
+    /// The segment's bytes are read from the disk, and may have been damaged there.
     package let isCold: Bool
 
     init(
@@ -26,12 +26,12 @@ package struct SegmentSnapshot: Sendable {
         self.isCold = isCold
     }
 
-    /// The same records are alive in both.
+    /// Whether the same records are alive in both snapshots.
     package func holdsTheSame(as other: SegmentSnapshot) -> Bool {
         segment === other.segment && tail == other.tail && dead == other.dead
     }
 
-    /// The same moment, for a search that must read everything.
+    /// This snapshot without its index, for a search that must read everything.
     package var withoutIndex: SegmentSnapshot {
         SegmentSnapshot(
             segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold)

@@ -4,9 +4,9 @@ import CLinux
 enum RecordQueue: Int {
     /// As they come.
     case new
-    /// They were looked at once and stayed (E1).
+    /// Records that have survived a pass of eviction (E1).
     case kept
-    /// They would take as much room as heads, so the eviction has nothing to gain from them.
+    /// Records whose heads would take as much room, so that evicting them gains nothing.
     case small
     /// Heads of records whose values are on the disk alone: they have no copy there.
     case heads
@@ -16,7 +16,7 @@ enum RecordQueue: Int {
 struct SegmentState {
     /// Nil when the number is free.
     var segment: MemorySegment?
-    /// Of that segment, kept here because appends look at it.
+    /// The segment's capacity, cached here because appends read it.
     var capacity = 0
     /// Where the next record goes.
     var tail = 0
@@ -28,7 +28,7 @@ struct SegmentState {
     var isUnkept = false
     var isOpen = false
     var queue = RecordQueue.new
-    /// Its bytes are on the disk alone; memory has the heads of its records.
+    /// The segment's bytes are on the disk alone; memory has the heads of its records.
     var isCold = false
     /// Which segment the eviction looks at first: the one of the lowest turn.
     var turn: UInt64 = 0
@@ -42,7 +42,7 @@ struct SegmentState {
     var dead = DeadRecords()
 
     var isFree: Bool { segment == nil }
-    /// It has whole records, and with a keeper a copy.
+    /// The segment holds whole records, so a keeper, if there is one, has a copy.
     var hasCopy: Bool { segment != nil && queue != .heads }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
 }

@@ -25,7 +25,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var mappedBytes = 0
     /// Bytes of the sets of dead records.
     private(set) var bitmapBytes = 0
-    /// The same of sealed segments alone: what the cleaner can do something about.
+    /// Bytes of records in sealed segments, dead or not: what the cleaner can work on.
     private(set) var sealedBytes = 0
     private(set) var sealedDeadBytes = 0
     /// Sealed segments more than half dead.

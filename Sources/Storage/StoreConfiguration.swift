@@ -9,7 +9,7 @@ package struct StoreConfiguration: Sendable {
     package var memoryLimit: Int?
     /// Values that nobody read go when the limit comes near (E1), so that merges go on.
     package var evicts: Bool
-    /// The same values leave memory alone, and stay where the keeper of the segments has them.
+    /// Values that nobody read become cold: they leave memory but stay with the segment keeper.
     package var cools: Bool
     /// Evictions that are remembered for each partition; nil for as many as the limit allows.
     package var evictionsRemembered: Int?

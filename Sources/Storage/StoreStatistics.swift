@@ -14,7 +14,7 @@ package struct StoreStatistics: Hashable, Sendable {
     /// Keys whose newest record is a value, expired ones too until `expire` has seen them.
     package var liveKeys: Int
     package var tombstones: Int
-    /// Of their records.
+    /// Memory taken by tombstone records, in bytes.
     package var tombstoneBytes: Int
     /// Values that have an expiry.
     package var expiringKeys: Int

@@ -1,7 +1,7 @@
 /// How much of a store's memory tombstones take, those of expired values among them.
 package enum TombstoneCrowding: Comparable, Sendable {
     case none
-    /// They should go before their time is up.
+    /// Tombstones take so much that they should be purged early.
     case much
     /// Live data will soon lack the room.
     case tooMuch

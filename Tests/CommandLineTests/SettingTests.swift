@@ -171,6 +171,20 @@ struct SettingTests {
         }
     }
 
+    @Test("each help text can be understood without the one above it")
+    func helpStandsAlone() {
+        let vague: Set<Substring> = ["Those", "Their", "They", "Them", "Of", "It", "That", "What"]
+        for setting in Setting.all {
+            let words = setting.help.split(separator: " ")
+            let comment: Comment = "--\(setting.flag): \(setting.help)"
+            #expect(words.count >= 4 && !vague.contains(words[0]), comment)
+            #expect(!words.contains { $0 == "them" || $0 == "them." }, comment)
+            #expect(!setting.help.hasPrefix("The same"), comment)
+        }
+        let texts = Setting.all.map(\.help)
+        #expect(Set(texts).count == texts.count, "two settings say the same")
+    }
+
     @Test(
         "the table's presets are the presets of the protocol", arguments: ["local", "lan", "wan"])
     func presets(name: String) throws {

@@ -133,7 +133,7 @@ extension Engine {
     /// anew, above `floor`: then the first attempt never comes back over what others write later.
     private func fallBack(_ fanOut: FanOut) { backlog.append(release(fanOut)) }
 
-    /// The same, after the newer topology that `link` knows.
+    /// Retries through a coordinating owner, after learning the newer topology that `link` knows.
     private func fallBack(_ fanOut: FanOut, learning epoch: UInt64, from link: Link) {
         let call = release(fanOut)
         if canLearn(epoch: epoch) { park(call, first: link.address) } else { backlog.append(call) }

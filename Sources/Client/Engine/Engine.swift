@@ -214,7 +214,7 @@ final class Engine: @unchecked Sendable {
 }
 
 extension Failure {
-    /// The same, of a write that may have happened all the same.
+    /// This failure marked as indefinite: the write may have happened anyway.
     var indefinite: Failure {
         var failure = self
         failure.isDefinite = false

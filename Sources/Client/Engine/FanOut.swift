@@ -6,7 +6,7 @@ import GrepvineTransport
 final class FanOut {
     let call: Call
     let key: Key
-    /// Of the owners, in the order of the tally.
+    /// Links to the owners, in the order of the tally.
     let links: [Link]
     /// Exactly one of the two is there.
     var read: ReadCoordinator?
@@ -19,9 +19,9 @@ final class FanOut {
     var due: Instant
     /// A write that is answered, while some owner may still say whether it has it.
     var isAnswered = false
-    /// Its level is out of reach. What the other owners answer still tells whether it landed.
+    /// The write cannot reach its level. The remaining answers still tell whether it landed.
     var isLost = false
-    /// Its version can never be what a read at QUORUM finds.
+    /// The write may get a new version, because no read at QUORUM can ever find the current one.
     var mayWriteAnew = false
     /// So many owners got a question, the first ones of `links`.
     var asked = 0

@@ -37,7 +37,7 @@ final class Link {
     var inFlight: [UInt64: Call] = [:]
     /// Frames of operations that the client coordinates by itself.
     var asks: [UInt64: OwnerAsk] = [:]
-    /// It let such a frame wait for too long and has sent nothing since.
+    /// The node left a client-coordinated request unanswered too long and has sent nothing since.
     var isSilent = false
     /// What answers to such frames seldom take longer than (R3).
     var tail = TailLatency()

@@ -4,14 +4,14 @@
 /// An answer that took longer raises it by a fifth, any other lowers it by a hundredth: it rests
 /// where one answer in twenty is longer.
 package struct TailLatency: Hashable, Sendable {
-    /// It is never less: timers are no finer, and what is this fast needs no help.
+    /// The lowest estimate: timers are no finer, and an answer this fast needs no hedge.
     package static let floor = Duration.milliseconds(1)
     /// Before much is known.
     private static let start = Duration.milliseconds(10)
     private static let ceiling = Duration.seconds(10)
 
     package private(set) var value = Self.start { didSet { nanoseconds = value.wholeNanoseconds } }
-    /// The same, for who asks for every operation.
+    /// The estimate in nanoseconds, cached because every operation reads it.
     package private(set) var nanoseconds = Self.start.wholeNanoseconds
 
     package init() {}

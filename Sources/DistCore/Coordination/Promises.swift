@@ -21,7 +21,7 @@ package struct Promises: Sendable {
         /// Something came in that one of them has not read. It must not write any more.
         var isSpoilt = false
 
-        /// The same once a higher ballot has the promise. Hardly ever are there more than two.
+        /// The outbid ballots once a higher one takes over the promise; rarely more than two.
         var outbidByNext: [Version] { outbid.suffix(15) + [ballot] }
     }
 

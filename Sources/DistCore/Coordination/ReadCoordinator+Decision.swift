@@ -153,7 +153,7 @@ extension ReadCoordinator {
 }
 
 extension ReadCoordinator.View {
-    /// It failed or is recovering.
+    /// The owner failed or is recovering.
     var isUnusable: Bool { silence != nil || answer?.isRecovering ?? false }
 
     /// The version was not written back to it, and may be.

@@ -121,9 +121,9 @@ package struct ReadCoordinator: Sendable {
     package enum WrittenBack: Hashable, Sendable {
         /// The owner holds it, or held it until something newer came.
         case held
-        /// It never held it, because it has this newer version.
+        /// The owner never held the record, because it has this newer version.
         case overtaken(Version)
-        /// It has promised the key to a later operation than the one that reads.
+        /// The owner has promised the key to a later operation than the one that reads.
         case promised
         case failed
     }

@@ -19,7 +19,7 @@ package struct RecoveryTracker: Sendable {
     /// Other owners of one partition, a bit for each place in its owner list.
     private struct Peers {
         var reconciled: UInt64 = 0
-        /// Those that were in sync.
+        /// The reconciled owners that were in sync themselves.
         var whole: UInt64 = 0
     }
 

@@ -14,7 +14,7 @@ package struct Shortfall: Hashable, Sendable {
     package var version: Version?
     /// The highest epoch that an owner refused with: fetch it before trying again (P4).
     package var epoch: UInt64?
-    /// Those of the missing owners that are there and had no memory left.
+    /// The missing owners that were reachable but out of memory.
     package var full: [NodeID]
 
     package init(

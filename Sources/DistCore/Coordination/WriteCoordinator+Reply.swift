@@ -2,7 +2,7 @@ extension WriteCoordinator.Reply {
     /// The owner holds the version, or held it.
     var isAck: Bool { self == .accepted || self == .held }
 
-    /// It holds something newer.
+    /// The owner holds a higher version.
     var isAbove: Bool {
         switch self {
         case .superseded, .forgotten: true
@@ -10,8 +10,8 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// It holds something newer that this version may have come before: an operation has read what
-    /// was there, and that was not this one.
+    /// The owner holds a newer plain write, which this version may have preceded. An operation's
+    /// write does not count: it read what came before, and that was not this version.
     var isNewer: Bool {
         switch self {
         case .superseded(let version), .forgotten(let version): !version.isOperation
@@ -19,7 +19,7 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// It never held the version and never will.
+    /// The owner never held the version and never will.
     var neverHeld: Bool {
         switch self {
         case .superseded: true
@@ -28,7 +28,7 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// It holds what an operation wrote, which may have seen this version or not.
+    /// The owner holds the write of an operation that may or may not have seen this version.
     var isUncertain: Bool {
         if case .forgotten(let version) = self { version.isOperation } else { false }
     }

@@ -6,24 +6,26 @@
 package struct WriteCoordinator: Sendable {
     /// What one owner said, or what is known about why it says nothing.
     package enum Reply: Hashable, Sendable {
-        /// It holds the version now, or held it before something newer came: it took part (W1).
+        /// The owner holds the version now, or held it before something newer came: it took part
+        /// (W1).
         case accepted
-        /// It holds the version now, but is recovering (R5): it may have lost a higher one that was
-        /// acknowledged. Good for ONE; a quorum that orders writes needs owners who know (W2).
+        /// The owner holds the version now, but is recovering (R5): it may have lost a higher one
+        /// that was acknowledged. Good for ONE; a quorum that orders writes needs owners who know
+        /// (W2).
         case held
-        /// It holds a higher version, and never held this one.
+        /// The owner holds a higher version, and never held this one.
         case superseded(Version)
-        /// It holds a higher version, and no longer knows whether it held this one before.
+        /// The owner holds a higher version, and no longer knows whether it held this one before.
         case forgotten(Version)
         /// The version is at or below its fence (T2). `isNew`: it was never held.
         case fenced(HybridClock, isNew: Bool)
         case notOwner(epoch: UInt64)
         case overloaded
-        /// It has promised an operation to take nothing older than that writes (C2). Once the
-        /// operation is over it can say more: ask it again soon.
+        /// The owner has promised an operation to accept nothing older than its write (C2). Ask
+        /// again soon: the owner can say more once the operation is over.
         case promised
-        /// It refused for its own reason and stored nothing. `conflict`: one of the operations that
-        /// have made the record is done anew, and the version never was here (C6).
+        /// The owner refused for its own reason and stored nothing. `conflict`: one of the
+        /// operations that have made the record is done anew, and the version never was here (C6).
         case refused(Failure.Code)
         /// The message certainly never reached it.
         case unreachable
@@ -62,7 +64,7 @@ package struct WriteCoordinator: Sendable {
 
     package let owners: [NodeID]
     package let level: Consistency
-    /// Of the current attempt.
+    /// The version of the current attempt.
     package private(set) var version: Version
     package private(set) var stamp: Stamp
     package private(set) var attempts = 1

@@ -12,15 +12,15 @@ package struct KeyringReport: Hashable, Sendable {
     /// How a node's ring compares with that of the node that was asked.
     package enum Standing: String, CaseIterable, Sendable {
         case current
-        /// It answered, but holds another version; it is offered the newer one.
+        /// The node answered, but holds another version; it is offered the newer one.
         case behind
-        /// It did not answer in time.
+        /// The node did not answer in time.
         case silent
         /// There is no connection to it now; it catches up when it returns.
         case unreachable
-        /// It shares no key with the ring, so nothing can be told to it.
+        /// The node shares no key with the ring, so it cannot be told anything.
         case locked
-        /// It has no gossip key at all.
+        /// The node has no gossip key at all.
         case keyless
     }
 

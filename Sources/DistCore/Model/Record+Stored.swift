@@ -28,8 +28,8 @@ extension Record {
         UInt64(bitPattern: max(1, expiry.milliseconds))
     }
 
-    /// The same record under another version (W2), in its stored form. With `expiry` it expires
-    /// then; only a record that expires at some time can be told another one.
+    /// Gives a record in its stored form another version (W2). `expiry` replaces its expiry, which
+    /// is possible only if it already has one.
     package static func restamp(
         _ record: inout [UInt8], _ version: Version, expiry: WallTime? = nil
     ) {

@@ -27,7 +27,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     package static let set = GrepvineContentType(rawValue: 18)
     package static let sortedSet = GrepvineContentType(rawValue: 19)
     package static let stream = GrepvineContentType(rawValue: 20)
-    /// The same with pieces.
+    /// A list that is stored in pieces.
     package static let longList = GrepvineContentType(rawValue: 21)
     package static let longHash = GrepvineContentType(rawValue: 22)
     package static let longSet = GrepvineContentType(rawValue: 23)
@@ -71,7 +71,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     /// Which types TYPE and SCAN tell apart: all but collections are one.
     package var kind: UInt8 { isCollection ? whenShort.rawValue : 0 }
 
-    /// Its keys belong to nodes: clients do not see them in lists.
+    /// Keys of this type are internal: clients do not see them in listings.
     package var isHidden: Bool { self == .commit || isPiece }
 
     /// 255, which is no type, for a name that is none.

@@ -4,7 +4,7 @@
 struct Element: Hashable, Sendable {
     var name: [UInt8]
     var value: [UInt8]?
-    /// Of a field.
+    /// When the element expires, if it is a field of a hash.
     var expiry: WallTime?
 
     init(_ name: [UInt8], _ value: [UInt8]? = nil, expiry: WallTime? = nil) {

@@ -34,7 +34,7 @@ extension Double {
         return sign + digits.prefix(point) + "." + digits.dropFirst(point)
     }
 
-    /// The same with an exponent where that is shorter, as Redis writes scores.
+    /// The number as text, with an exponent where that is shorter, as Redis writes scores.
     package var shortest: String {
         guard isFinite, magnitude > 0 else { return decimal }
         let (digits, point) = parts
@@ -46,8 +46,8 @@ extension Double {
             + "e" + (exponent < 0 ? "-" : "+") + String(exponent.magnitude)
     }
 
-    /// Of a finite number that is not 0: its digits without zeroes at both ends, and how many of
-    /// them stand before the point.
+    /// The digits of a finite, nonzero number without leading and trailing zeroes, and how many
+    /// digits come before the decimal point.
     private var parts: (digits: String, point: Int) {
         let text = magnitude.description
         let mark = text.firstIndex(of: "e") ?? text.endIndex

@@ -80,7 +80,7 @@ struct EditedLines: Hashable, Sendable {
         return result + text[start...]
     }
 
-    /// Those that get a line of their own, in their order.
+    /// The edited elements that get a new line, in order.
     private var newElements: [Element] {
         let new = edits.values.sorted { $0.number ?? 0 < $1.number ?? 0 }
         guard isByScore else { return new.filter { $0.number != nil }.compactMap(\.element) }
@@ -89,6 +89,6 @@ struct EditedLines: Hashable, Sendable {
 }
 
 extension Element {
-    /// Its line has no more bytes, also when everything in it is escaped.
+    /// Upper bound on the bytes of the element's line, even if everything in it is escaped.
     var mostBytes: Int { 2 * (name.count + (value?.count ?? 0)) + 24 }
 }

@@ -9,7 +9,7 @@ struct HyperLogLog {
     private static let restBits = 50
     private static let header = 16
     private static let mark = Array("HYLL".utf8)
-    /// Of the short form, in bytes.
+    /// Maximum size of the sparse encoding, in bytes.
     private static let longestSparse = 3000
 
     private(set) var registers: [UInt8]
@@ -91,7 +91,7 @@ struct HyperLogLog {
     }
 }
 
-/// Its stored form: a header, then 6 bits for each register, or runs of equal registers.
+/// The stored form of a HyperLogLog: a header, then 6 bits per register or runs of equal registers.
 extension HyperLogLog {
     /// Nil for bytes that are none.
     init?(decoding bytes: [UInt8]) {

@@ -1,8 +1,8 @@
 /// Where the keys stand among the words of a command.
 package struct KeyPlaces: Hashable, Sendable {
-    /// Of the first key; 0 for no key at a fixed place.
+    /// Position of the first key; 0 when no key has a fixed position.
     package let first: Int
-    /// Of the last one; −1 is the last word.
+    /// Position of the last key; −1 is the last word.
     package let last: Int
     package let step: Int
     package let further: FurtherKeys
@@ -21,12 +21,12 @@ package struct KeyPlaces: Hashable, Sendable {
             from: first, through: last < 0 ? count + last : min(last, count - 1), by: step)
     }
 
-    /// The same with those that the words themselves tell.
+    /// Positions of all keys: the fixed ones and those that depend on the arguments.
     package func all(in count: Int, _ word: (Int) -> [UInt8]) -> [Int] {
         Array(fixed(in: count)) + further.places(in: count, word)
     }
 
-    /// The same with the patterns that name keys: `SORT a BY weight:* GET name:*`.
+    /// Positions of all keys and of patterns that name keys: `SORT a BY weight:* GET name:*`.
     package func allWithPatterns(in words: [[UInt8]]) -> [Int] {
         let places = all(in: words.count) { words[$0] }
         guard String(decoding: words[0], as: UTF8.self).lowercased().hasPrefix("sort") else {

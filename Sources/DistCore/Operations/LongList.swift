@@ -22,7 +22,7 @@ package struct LongList: Sendable {
     private var index: [UInt8]
     private var inPieces: (elements: Int, bytes: Int)
 
-    /// Of what is read in one step, in bytes: it must fit into one frame between nodes.
+    /// Maximum bytes read in one step: they must fit into one frame between nodes.
     static let mostAtOnce = 15 << 20
 
     private static let tab = CollectionText.tab
@@ -117,7 +117,7 @@ package struct LongList: Sendable {
         text.first == tab ? names(of: text, from: 0, to: text.count) : []
     }
 
-    /// Those of the lines that begin between two places. The first line of a record names none.
+    /// Names of the pieces on lines that begin in `start..<end`. A record's first line names none.
     private static func names(of text: [UInt8], from start: Int, to end: Int) -> [[UInt8]] {
         var names: [[UInt8]] = []
         var start = start > 0 ? start : (text.firstIndex(of: lineFeed) ?? text.count) + 1
@@ -216,7 +216,8 @@ package struct LongList: Sendable {
         return max(0, count - here)
     }
 
-    /// The same, and then whole pieces. What is still to go is part of the next piece.
+    /// Drops elements at one end, first from the record and then as whole pieces. Returns how many
+    /// are still to be dropped from the next piece.
     mutating func dropPieces(_ count: Int, atHead: Bool) -> Int {
         var left = count
         while left > 0 {
@@ -228,7 +229,7 @@ package struct LongList: Sendable {
         return left
     }
 
-    /// The same from the side of the other end, when no pieces are between them.
+    /// Continues dropping elements into the opposite end, once no pieces lie between head and tail.
     mutating func dropRest(_ count: Int, atHead: Bool) {
         if atHead {
             tail.removeSubrange(..<CollectionText.end(ofFirst: count, in: tail))

@@ -42,8 +42,8 @@ extension Operation {
         return singles.count > 1 ? .integer(sum) : last
     }
 
-    /// The same as operations on one element each, whose replies are added; empty when it cannot be
-    /// taken apart.
+    /// This operation split into one per element, whose replies are added up; empty when it cannot
+    /// be split.
     private func singles(of type: ContentType) -> [(name: [UInt8], operation: Operation)] {
         switch (type, name) {
         case (.hash, "hdel"), (.set, "sadd"), (.set, "srem"), (.sortedSet, "zrem"):

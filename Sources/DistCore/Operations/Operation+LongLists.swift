@@ -207,7 +207,7 @@ extension StoredValue {
         return StoredValue(whole, contentType.whenShort, expiry: expiry)
     }
 
-    /// Of all elements, wherever they lie.
+    /// Size of all elements in bytes, including those in pieces.
     var bytesInAll: Int {
         switch contentType {
         case .longList: LongList(of: self)?.bytes ?? bytes.count

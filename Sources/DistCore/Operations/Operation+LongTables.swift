@@ -10,7 +10,8 @@ extension Operation {
         Set(commands.map(\.name) + ["dump"])
     }
 
-    /// The same as `apply(toPiecesOf:)`.
+    /// Applies the operation to a long hash, set or sorted set. If pieces are missing, they are
+    /// listed in `StoredValue.wanted` and the reply means nothing.
     func apply(toTable value: inout StoredValue?, _ context: Context) -> OperationReply? {
         guard let stored = value else { return nil }
         let known =

@@ -70,7 +70,7 @@ extension Operation {
         return start..<end
     }
 
-    /// Those of the lines that LIMIT may let through.
+    /// The part of `lines` that LIMIT may let through.
     private func limited(
         _ lines: Range<Int>, of text: [UInt8], isReversed: Bool
     ) -> Range<Int> {

@@ -148,7 +148,7 @@ extension Operation {
         store(ordered: members.sorted(by: <), in: &value)
     }
 
-    /// The same for members that are in their order.
+    /// Stores members that are already in order as a sorted set.
     private static func store(ordered members: [Scored], in value: inout StoredValue?) {
         value =
             members.isEmpty
@@ -194,7 +194,7 @@ extension Operation {
         return number
     }
 
-    /// Of texts such as `5`, `(5` and `+inf`.
+    /// Parses one end of a score range, such as `5`, `(5` or `+inf`.
     static func scoreEnd(_ text: [UInt8]) -> RangeEnd<Double>? {
         let isOpen = text.first == UInt8(ascii: "(")
         return number(isOpen ? Array(text.dropFirst()) : text).map {
@@ -242,8 +242,8 @@ extension Operation {
         }
     }
 
-    /// Of a short set, or with many members at once. What changes a few of a long one is
-    /// `changeLines`.
+    /// Changes scores in a short set, or many scores at once. `changeLines` handles a few members
+    /// of a long set.
     private static func changeScores(
         _ value: inout StoredValue?, _ words: Arguments
     ) throws(OperationError) -> OperationReply {

@@ -35,7 +35,7 @@ package struct Operation: Hashable, Sendable {
         package var microseconds: Int64
         /// In bytes; what an operation makes may not be longer.
         package var longestValue: Int
-        /// Of the value, or of what has deleted it; `.zero` when nothing is known of the key, and
+        /// The version of the value or its tombstone; `.zero` when nothing is known of the key, and
         /// nil when it was changed since it was read.
         package var version: Version?
 
@@ -75,7 +75,7 @@ package struct Operation: Hashable, Sendable {
         return apply(toLinesOf: &value, context) ?? applyToAll(of: &value, context)
     }
 
-    /// The same as one of several on the same key: what must be read into elements is read once.
+    /// Applies the operation as one of several on a key, so that a collection is parsed only once.
     package func apply(amongOthersTo value: inout StoredValue?, _ context: Context)
         -> OperationReply
     {

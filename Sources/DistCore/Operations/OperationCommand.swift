@@ -3,7 +3,7 @@
 package struct OperationCommand: Sendable {
     package enum Keys: Hashable, Sendable {
         case one
-        /// The same is done to each of them, on its own.
+        /// The operation is applied to each key separately.
         case several
 
         package var places: KeyPlaces { KeyPlaces((1, self == .several ? -1 : 1, 1)) }
@@ -13,7 +13,7 @@ package struct OperationCommand: Sendable {
     /// Words of the command with its name and key: exactly so many, or at least −n when negative.
     package let arity: Int
     package let keys: Keys
-    /// It may change what the key holds.
+    /// The command may change what the key holds.
     package let isWrite: Bool
     /// The kind of value that it is for, or `generic`.
     package let group: String

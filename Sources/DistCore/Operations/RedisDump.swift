@@ -297,7 +297,8 @@ private enum Listpack {
     }
 }
 
-/// The same as older versions write it, with the length of the entry before in front of each.
+/// The compact list encoding of older Redis versions: each entry begins with the length of the
+/// previous one.
 private enum Ziplist {
     static func elements(_ bytes: [UInt8]) -> [[UInt8]]? {
         var reader = ByteReader(bytes)

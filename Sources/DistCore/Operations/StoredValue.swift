@@ -10,7 +10,7 @@ package struct StoredValue: Sendable {
     private(set) var parts: Parts?
     /// What the text of a list that grows has at most, in bytes; nil when that is not known.
     private var mostBytes: Int?
-    /// Of a collection in pieces: those that were read, by their names. One that is gone has none.
+    /// Texts of the pieces read so far, by name. A piece that is gone has an empty text.
     package var texts: [[UInt8]: [UInt8]] = [:]
     /// Pieces that the last operation needs. It is to be done again once they are in `texts`.
     package var wanted: [[UInt8]] = []
@@ -58,7 +58,7 @@ package struct StoredValue: Sendable {
             }
         }
 
-        /// Its text has no more bytes, also when everything in it is escaped.
+        /// Upper bound on the bytes of the collection's text, even if everything in it is escaped.
         var mostBytes: Int {
             switch self {
             case .elements(let elements): elements.reduce(0) { $0 + $1.mostBytes }

@@ -53,7 +53,7 @@ extension StreamValue {
         return text
     }
 
-    /// The same stream without pieces.
+    /// A copy of the stream with all entries inline instead of in pieces.
     func whole() throws(OperationError) -> StreamValue {
         var stream = self
         stream.lines = try allLines()

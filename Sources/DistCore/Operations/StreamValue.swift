@@ -110,14 +110,14 @@ struct StreamValue: Hashable, Sendable {
         var pending: [Pending] = []
     }
 
-    /// Those of the entries in the record, in their order.
+    /// The lines of the entries kept in the record itself, in order.
     var lines: [UInt8] = []
     /// Entries before those.
     var older = PieceRow<EntryID>()
     /// So many entries of the first piece are no more.
     var cut = 0
     var texts = ReadPieces()
-    /// Of all entries that there ever were.
+    /// The highest entry id that the stream has ever had.
     var last = EntryID.lowest
     /// How many entries are no more.
     var gone: Int64 = 0
@@ -212,7 +212,7 @@ struct StreamValue: Hashable, Sendable {
         return text + CollectionText.encode(elements) + lines
     }
 
-    /// Its text has no more bytes, also when everything in it is escaped.
+    /// Upper bound on the bytes of the stream's text, even if everything in it is escaped.
     var mostBytes: Int {
         groups.reduce(lines.count + 192 + older.pieces.count * 160) { sum, group in
             sum + 2 * group.name.count + 128
@@ -265,7 +265,7 @@ extension StreamValue.Group {
         }
     }
 
-    /// The same, but not more often than once in so many milliseconds. False when nothing changes.
+    /// Notes that a reader was seen, at most once in `span` milliseconds. False if nothing changes.
     mutating func note(_ reader: [UInt8], at time: Int64, every span: Int64) -> Bool {
         let seen = readers.first { $0.name == reader }?.seen
         guard seen.map({ time - $0 >= span }) ?? true else { return false }

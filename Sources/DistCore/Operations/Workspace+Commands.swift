@@ -30,7 +30,7 @@ extension Workspace {
         writing.contains(String(decoding: command[0], as: UTF8.self).lowercased())
     }
 
-    /// Of what is published. Longer names do not fit between nodes.
+    /// Maximum length of a channel name to publish to. Longer names cannot be sent between nodes.
     package static let longestChannel = 65_535
 
     /// Matches the keys of all databases but the first. FLUSHDB of that one forgets everything at
@@ -48,12 +48,12 @@ extension Workspace {
         table[name] != nil || Operation.isKnown(name)
     }
 
-    /// Those that are programs of their own when a client sends them.
+    /// Commands that run as programs of their own when a client sends them.
     package static let commands: [ProgramCommand] =
         keyCommands + listCommands + setCommands + sortedSetCommands + streamCommands
         + geoCommands + estimateCommands + textCommands + sortingCommands + objectCommands
 
-    /// Those that do the same to each of their keys, and need no program for it outside of one.
+    /// Commands that treat each key separately, and so need no program when sent on their own.
     private static let common: [ProgramCommand] = [
         each("del"), each("unlink"), each("exists", write: false),
         each("touch", as: "exists", write: false),

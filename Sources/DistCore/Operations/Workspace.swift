@@ -95,7 +95,7 @@ package struct Workspace: Sendable {
         }
     }
 
-    /// The same for a script, which says names of keys as the clients of the database do.
+    /// Performs a command for a script, which names keys as the clients of its database do.
     package mutating func performInScript(_ command: [[UInt8]]) -> OperationReply {
         guard !isReadOnly || !Self.mayWrite(command) else {
             return .error("ERR Write commands are not allowed from read-only scripts.")
@@ -119,7 +119,7 @@ package struct Workspace: Sendable {
         return value
     }
 
-    /// The same, but a long stream stays in pieces, and has those that were read.
+    /// The value of a key; a long stream stays in pieces, and carries those read so far.
     mutating func stream(of key: [UInt8]) throws(OperationError) -> StoredValue? {
         guard var value = try stored(key), value.contentType == .longStream else {
             return try self.value(of: key)
@@ -128,7 +128,7 @@ package struct Workspace: Sendable {
         return value
     }
 
-    /// Of pieces that a command on streams needs, by their names alone.
+    /// Keys of the pieces that a stream command needs, given only their names.
     private func keys(ofPieces names: [[UInt8]]) -> [Key] {
         let wanted = Set(names)
         return values.flatMap { key, value in
@@ -153,7 +153,7 @@ package struct Workspace: Sendable {
         try stored(key)?.contentType.kind
     }
 
-    /// These keys will be used: they are asked for together.
+    /// Announces keys that will be used, so that the missing ones are requested together.
     mutating func prepare(_ keys: some Sequence<Key>) throws(OperationError) {
         let missing = keys.filter { values[$0] == nil }
         guard !missing.isEmpty else { return }
@@ -182,7 +182,7 @@ package struct Workspace: Sendable {
         values[key] = .some(value)
     }
 
-    /// Of the pieces of a collection those that were read.
+    /// Texts of the collection's pieces that have been read, by name.
     private func texts(of value: StoredValue?, _ key: Key) -> [[UInt8]: [UInt8]] {
         var texts: [[UInt8]: [UInt8]] = [:]
         // Without any other key it has read none of them.

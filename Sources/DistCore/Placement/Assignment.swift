@@ -6,7 +6,7 @@ struct Assignment {
     private(set) var load: [Int]
     /// How many places each site should fill.
     let quotas: [Int]
-    /// Of the owners of a partition, at most so many may repeat the host or zone of another.
+    /// How many owners of a partition may repeat the host or zone of another owner.
     private let spareHosts: Int
     private let spareZones: Int
 

@@ -22,7 +22,8 @@ package struct Slot: Hashable, Comparable, Sendable {
 
     package static func < (left: Slot, right: Slot) -> Bool { left.number < right.number }
 
-    /// Of what is between the first `{` and the first `}` after it, when there is something.
+    /// Checksum of the hash tag, between the first `{` and the next `}`; of the whole key if the
+    /// tag is missing or empty.
     @inline(never)
     private static func taggedChecksum(_ key: RawSpan) -> UInt16 {
         var open = 0

@@ -10,7 +10,7 @@ package struct DigestTree: Sendable {
 
     /// What the two share, ascending.
     package let partitions: [Partition]
-    /// Of every partition; 0 where the two do not share it.
+    /// One hash per partition; 0 where the two owners do not share it.
     private var leaves = [UInt64](repeating: 0, count: Partition.count)
 
     /// - Parameter partitions: what the two share, ascending.

@@ -68,7 +68,7 @@ package struct FenceTable: Sendable {
             partition, mark: marks[number], vouched: vouched[number], joined: joined[number])
     }
 
-    /// Those of partitions that have a fence.
+    /// The entries of all partitions that have a fence.
     package var entries: [Entry] {
         Partition.all.filter { self[$0] != .none }.map { entry(of: $0) }
     }
@@ -96,7 +96,7 @@ package struct FenceTable: Sendable {
         changed.insert(partition)
     }
 
-    /// The same, before this node tells a round what it holds up to there.
+    /// Raises the fence to `limit` before this node tells a round what it holds up to there.
     package mutating func vouch(_ partition: Partition, upTo limit: HybridClock) {
         raise(partition, to: limit)
         changed.insert(partition)
@@ -108,8 +108,8 @@ package struct FenceTable: Sendable {
         }
     }
 
-    /// Those who took part hold the same up to `limit`. False when this node is none of them with
-    /// the memory that it has, and then nothing changes.
+    /// Records that the owners in a round hold the same up to `limit`. Returns false and changes
+    /// nothing if this node did not take part with the data it has now.
     package mutating func settle(_ partition: Partition, upTo limit: HybridClock) -> Bool {
         let number = Int(partition.number)
         guard limit.isOfAllOwners ? vouched[number] >= limit : joined[number] == limit else {

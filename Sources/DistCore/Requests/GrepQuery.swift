@@ -32,7 +32,7 @@ public struct GrepQuery: Hashable, Sendable {
 
     /// What becomes of documents that hold a NUL byte, as ripgrep has it.
     public enum Binary: UInt8, Sendable {
-        /// They are text like all others (`-a`).
+        /// Binary documents are searched as text (`-a`).
         case isText = 0
         /// The search of a document ends where its NUL byte is noticed: what files that ripgrep
         /// finds by itself get.
@@ -83,7 +83,7 @@ extension GrepQuery {
             self.version = version
         }
 
-        /// Of `KEY=VERSION`. A key may hold a `=`, a version does not.
+        /// Parses `KEY=VERSION`. A key may hold a `=`, a version does not.
         package init?(_ text: [UInt8]) {
             guard let place = text.lastIndex(of: UInt8(ascii: "=")),
                 (1...Key.longest).contains(place),
@@ -172,7 +172,7 @@ public struct GrepSummary: Hashable, Sendable {
     /// How many of the 1,024 partitions were not searched to their end.
     public var missingPartitions: Int { missing.count }
     public var reasons: Set<Reason> = []
-    /// Their names, always in the same order.
+    /// The names of the reasons, always in the same order.
     public var reasonNames: [String] { Reason.allCases.filter(reasons.contains).map(\.name) }
     /// The deadline passed before everything was searched.
     public var deadlinePassed: Bool { reasons.contains(.deadline) }

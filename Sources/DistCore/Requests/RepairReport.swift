@@ -16,7 +16,7 @@ package struct RepairRequest: Hashable, Sendable {
 package struct RepairReport: Hashable, Sendable {
     /// Partitions that the node shares with others, of those asked about.
     package var partitions = 0
-    /// Of those, with another owner that cannot be reached now.
+    /// Shared partitions with another owner that cannot be reached now.
     package var unreachable = 0
     /// Believed to differ, and found to differ when last looked at.
     package var dirty = 0

@@ -8,7 +8,7 @@
 package struct ClusterTime: Sendable {
     /// What another member said of its clock.
     package struct Reading: Hashable, Sendable {
-        /// Its wall clock.
+        /// The member's wall clock.
         package var wall: WallTime
         /// The time that it goes by, once it knows one.
         package var believed: WallTime?
@@ -37,9 +37,9 @@ package struct ClusterTime: Sendable {
 
     /// The own wall clock less the monotonic clock, in nanoseconds.
     private var own: Int64
-    /// The same for the time that is believed.
+    /// The believed time minus the monotonic clock, in nanoseconds.
     private var offset: Int64
-    /// The same at the latest agreement: own drift is followed so far, and no further.
+    /// The clock offset at the latest agreement, which bounds how far local drift is followed.
     private var anchor: Int64
     private var followsOwn = true
     private var peers: [NodeID: Clock] = [:]
@@ -86,7 +86,8 @@ package struct ClusterTime: Sendable {
             wall: WallTime(milliseconds: wall), believed: isKnown ? believed(at: now) : nil)
     }
 
-    /// The same of another member's clock; nil when it has not been heard for a while.
+    /// How far a member's wall clock is ahead of the time that this node goes by; nil when the
+    /// member has not been heard for a while.
     package func error(of peer: NodeID) -> Duration? {
         guard let clock = peers[peer], latest - clock.read < Self.longestMemory else { return nil }
         return .nanoseconds(clock.wall.subtractingSaturated(offset))

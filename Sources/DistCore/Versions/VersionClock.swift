@@ -24,7 +24,7 @@ package struct VersionClock: Sendable {
         return Version(clock: last, origin: origin)
     }
 
-    /// The same for an operation, which reads before it writes (C2).
+    /// The next ballot: a version for an operation, which reads before it writes (C2).
     package mutating func nextBallot(at wall: WallTime) -> Version {
         Version(clock: next(at: wall).clock, origin: origin | 1)
     }

@@ -111,7 +111,7 @@ extension Clocks {
 }
 
 extension Duration {
-    /// Of a wall clock that is so far away from the others: stamps so far ahead are refused (V3).
+    /// Whether this clock error exceeds the tolerance: stamps so far ahead are refused (V3).
     var isWrongClock: Bool {
         self > VersionClock.tolerance || self < .zero - VersionClock.tolerance
     }

@@ -8,32 +8,43 @@ extension MetricsReport {
         traffic("sent", gossip.sent, &report)
         traffic("received", gossip.received, &report)
         report.counter(
-            "gossip_undecodable_total", "Gossip datagrams that could not be decoded.",
+            "gossip_undecodable_total",
+            "Gossip messages this node dropped because they were corrupt or in an unknown format.",
             UInt64(gossip.undecodable))
         report.counter(
-            "gossip_wrong_cluster_total", "Gossip datagrams of other clusters.",
+            "gossip_wrong_cluster_total",
+            "Gossip packets this node rejected because the sender has a different cluster name "
+                + "(--cluster).",
             UInt64(gossip.wrongCluster))
         report.counter(
             "gossip_implausible_total",
-            "Gossip claims refused as impossible: forged, or the clock of a node is a day off.",
+            "Membership updates this node rejected for an impossibly high start time or "
+                + "incarnation (status version). Suggests forgery or a clock over a day off.",
             UInt64(gossip.implausible))
         probes(gossip, &report)
         report.counter(
-            "gossip_suspicions_total", "Members that became suspected of having failed.",
+            "gossip_suspicions_total",
+            "Times this node marked another node as suspect (possibly failed), after its own "
+                + "probe or a report through gossip.",
             UInt64(gossip.suspicions))
         report.counter(
-            "gossip_recoveries_total", "Suspected or dead members that turned out to be alive.",
+            "gossip_recoveries_total",
+            "Times this node saw a suspect, dead or departed node become alive again.",
             UInt64(gossip.recoveries))
         report.counter(
-            "gossip_deaths_total", "Suspected members that this node declared dead.",
+            "gossip_deaths_total",
+            "Times this node declared a suspect node dead because it did not respond in time. "
+                + "Deaths learned from other nodes are not counted.",
             UInt64(gossip.deaths))
         report.counter(
             "gossip_refutations_total",
-            "Times that this node told others that it is alive although suspected.",
+            "Times this node announced that it is alive to correct gossip about itself, such as "
+                + "being suspect or dead.",
             UInt64(gossip.refutations))
         report.counter(
             "gossip_pauses_total",
-            "Times that this node stood still for longer than a probe may take.",
+            "Times this node's process stalled for longer than --gossip-probe-timeout, as from "
+                + "CPU starvation or a VM pause.",
             UInt64(gossip.pauses))
         queues(node, &report)
         members(node, &report)
@@ -45,71 +56,94 @@ extension MetricsReport {
         let kinds = zip(GossipTraffic.names, traffic.counts)
         report.counter(
             "gossip_\(direction)_packets_total",
-            "Gossip datagrams \(direction), by kind; stream is what went over TCP.",
+            "Gossip (cluster membership) messages \(direction) by this node, by message kind. "
+                + "Kind stream is all gossip over TCP; the others are UDP.",
             by: "kind",
             kinds.map { ("\($0)", UInt64($1.packets)) })
         report.counter(
-            "gossip_\(direction)_bytes_total", "Bytes of gossip messages \(direction), by kind.",
+            "gossip_\(direction)_bytes_total",
+            "Bytes of gossip (cluster membership) messages \(direction) by this node, by message "
+                + "kind. Kind stream is all gossip over TCP; the others are UDP.",
             by: "kind",
             kinds.map { ("\($0)", UInt64($1.bytes)) })
     }
 
     private static func probes(_ gossip: GossipStatistics, _ report: inout Report) {
         report.counter(
-            "gossip_probes_total", "Probes of other members that this node began.",
+            "gossip_probes_total",
+            "Failure detection probes (pings of another node) started by this node.",
             UInt64(gossip.probes))
         report.counter(
-            "gossip_failed_probes_total", "Probes of other members that got no answer.",
+            "gossip_failed_probes_total",
+            "Failure detection probes by this node that got no healthy reply in time, either "
+                + "directly or through other nodes.",
             UInt64(gossip.failedProbes))
         report.counter(
             "gossip_stream_probes_total",
-            "Members without an answer over UDP that were probed over TCP.",
+            "Failure detection probes that this node retried over TCP because the UDP ping timed "
+                + "out.",
             UInt64(gossip.streamProbes))
         report.counter(
             "gossip_stream_answers_total",
-            "Probes that a member answered over TCP but not over UDP.",
+            "Failure detection probes by this node that were answered over TCP after UDP timed "
+                + "out. An increase suggests that UDP is lost or blocked.",
             UInt64(gossip.streamAnswers))
         report.counter(
-            "gossip_pulls_total", "Pages of member tables that this node asked others for.",
+            "gossip_pulls_total",
+            "Requests by this node for one page of another node's membership list, as when "
+                + "joining through a seed.",
             UInt64(gossip.pulls))
         report.counter(
-            "gossip_syncs_total", "Comparisons of member tables over TCP that this node began.",
+            "gossip_syncs_total",
+            "Full comparisons of the membership list with another node that this node started "
+                + "over TCP.",
             UInt64(gossip.syncs))
         report.counter(
             "gossip_synced_claims_total",
-            "Claims about members sent because two member tables differed.",
+            "Membership entries (one node's status each) that this node sent over TCP because its "
+                + "membership list differed from another node's.",
             UInt64(gossip.syncedClaims))
     }
 
     private static func queues(_ node: borrowing Node, _ report: inout Report) {
         report.gauge(
             "gossip_local_health",
-            "Trouble that this node has in keeping up: 0 is none; its own timeouts grow with it.",
+            "Score of how slow or poorly connected this node itself appears to be: 0 is healthy. "
+                + "Higher values lengthen its failure detection timeouts.",
             node.gossip.health.score)
         report.gauge(
-            "gossip_queued_news", "Changes of members that wait to be gossiped.",
+            "gossip_queued_news",
+            "Membership updates (such as joins and failures) that this node still has to spread "
+                + "through gossip.",
             node.gossip.queuedNews)
         report.gauge(
-            "gossip_queued_broadcasts", "Announcements of new topologies that wait to be gossiped.",
+            "gossip_queued_broadcasts",
+            "Announcements of a new topology (members and replica placement) that this node still "
+                + "has to spread through gossip.",
             node.gossip.queuedBroadcasts)
         report.counter(
             "gossip_dropped_broadcasts_total",
-            "Announcements dropped because too many were waiting.",
+            "Announcements of a new topology (members and replica placement) that this node "
+                + "dropped because its gossip queue was full.",
             UInt64(node.gossip.droppedBroadcasts))
     }
 
     private static func members(_ node: borrowing Node, _ report: inout Report) {
         report.gauge(
-            "topology_members", "Members that the topology names, alive or not.",
+            "topology_members",
+            "Nodes in the cluster topology (the replica placement map) known to this node, "
+                + "whether up or down.",
             node.topology?.members.count ?? 0)
         report.gauge(
             "protocol_version",
-            "Highest protocol version that all live members speak; 0 when there is none.",
+            "Highest internode protocol version supported by all nodes that this node sees as "
+                + "live; 0 if they have none in common.",
             Int(node.gossip.commonProtocol ?? 0))
         let others = node.gossip.members.filter { !$0.isSelf }
         report.header(
             "member_round_trip_seconds", "gauge",
-            "Smoothed time from a ping to its answer, by member, in seconds.")
+            "Smoothed round-trip time of gossip pings from this node to each other node (member), "
+                + "in seconds.")
         for member in others {
             guard let time = member.roundTrip else { continue }
             report.text +=
@@ -118,7 +152,8 @@ extension MetricsReport {
         }
         report.header(
             "clock_offset_seconds", "gauge",
-            "How far the wall clock of a member is ahead of the cluster's time, in seconds.")
+            "Offset of each node's (member's) system clock from the time the cluster agrees on, "
+                + "as measured by this node, in seconds. Positive means ahead.")
         for member in node.members() {
             guard let offset = member.clockOffset else { continue }
             report.text +=
@@ -126,7 +161,9 @@ extension MetricsReport {
                 + "\(Double(offset.wholeMilliseconds) / 1000)\n"
         }
         report.header(
-            "member_accusers", "gauge", "Nodes that suspect a member; 0 once it is declared dead.")
+            "member_accusers", "gauge",
+            "Nodes known to this node to suspect the given node (member) of having failed; 0 "
+                + "unless that member is in the suspect state.")
         for member in others {
             report.text +=
                 "grepvine_member_accusers{member=\"\(member.name)\"} \(member.accusers)\n"

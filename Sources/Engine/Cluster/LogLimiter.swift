@@ -32,6 +32,6 @@ struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
 /// Something about a peer that tends to go on.
 struct Trouble: Hashable, Sendable {
     let peer: NodeID
-    /// Of the log event.
+    /// The name of the log event.
     let name: String
 }

@@ -46,7 +46,7 @@ package final class Outbox {
         frames.append(record)
     }
 
-    /// Of a frame that more is added to, in bytes.
+    /// Size in bytes up to which more is added to a frame.
     private static let longest = 256 << 10
 
     private func close() {

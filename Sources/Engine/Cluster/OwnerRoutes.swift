@@ -3,11 +3,11 @@ import GrepvineDistCore
 /// Where the owners of each partition stand among the peers. Every operation asks for them, so they
 /// are found anew when topology or peers change: asking neither allocates nor counts references.
 struct OwnerRoutes {
-    /// Of this node itself.
+    /// The index that stands for this node itself.
     static let own: Int32 = -1
     private static let unknown: Int32 = -2
 
-    /// Of each partition.
+    /// The number of owners of each partition.
     let ownerCount: Int
     /// Preferred owner first, one partition after the other.
     private let places: [Int32]

@@ -64,7 +64,7 @@ package struct PeerState {
     var lost: Instant
     /// When its last frame came.
     var heard: Instant
-    /// It has called, and the connection to it is being made: answers wait for that one.
+    /// The peer has connected, and the connection back to it is being made: answers wait for that.
     package internal(set) var isAwaited = false
     /// The latest life of the peer that was heard of, by whatever way.
     fileprivate(set) var bootEpoch: UInt64 = 0

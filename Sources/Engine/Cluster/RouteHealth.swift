@@ -16,7 +16,7 @@ package struct RouteHealth: Hashable, Sendable {
     package private(set) var latency: Duration?
     /// What answers seldom take longer than (R3).
     package var tail = TailLatency()
-    /// Of the latency, in powers of two of a microsecond. Below a millisecond all are equal.
+    /// The latency's bucket, in powers of two of a microsecond. All below a millisecond are equal.
     private var step = Self.lowestStep
     private static let lowestStep = 10
     private var silences = 0

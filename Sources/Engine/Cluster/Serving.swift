@@ -4,7 +4,7 @@ import GrepvineGossip
 /// What a client gets from a member, best first.
 package enum Serving: Int, Comparable {
     case whole
-    /// It serves, and asks others for what it still lacks.
+    /// The member serves, and asks others for what it still lacks.
     case filling
     case away
 

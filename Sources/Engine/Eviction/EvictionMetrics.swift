@@ -7,15 +7,18 @@ extension MetricsReport {
         let store = node.store.statistics
         report.gauge(
             "memory_limit_bytes",
-            "Limit on memory for records and indexes, in bytes; 0 without a limit.",
+            "Memory limit for data and indexes on this node (--max-memory), in bytes; 0 means no "
+                + "limit.",
             node.configuration.limits.memory ?? 0)
         report.gauge(
             "memory_bytes_per_key",
-            "Average memory per live key, in bytes: its record and its part of the key index.",
+            "Average memory per key on this node, including its value and index share, in bytes. "
+                + "Each stored chunk of a large collection counts as a key.",
             store.bytesPerKey)
         report.counter(
             "evictions_total",
-            "Values evicted for room: not read lately, expired, or evicted by another owner.",
+            "Keys evicted from this node to free memory, by reason: limit (not read recently), "
+                + "expired (TTL had run out), told (another replica evicted the key).",
             by: "reason",
             [
                 ("limit", store.evictions.untouched), ("expired", store.evictions.expired),
@@ -23,14 +26,18 @@ extension MetricsReport {
             ])
         report.counter(
             "evicted_copies_total",
-            "Copies from other owners refused because this node had evicted the value.",
+            "Records received through repair or recovery that this node discarded because it "
+                + "treats the value as already evicted.",
             node.metrics.evictedCopies)
         report.gauge(
             "evictions_remembered",
-            "Evicted keys remembered so that outdated copies of other nodes stay out.",
+            "Evicted keys that this node still tracks, so that repair does not copy their values "
+                + "back from other replicas.",
             store.evictionsRemembered)
         report.gauge(
-            "eviction_memory_bytes", "Memory used to remember evicted keys, in bytes.",
+            "eviction_memory_bytes",
+            "Memory this node uses to track evicted keys so that repair does not restore their "
+                + "values, in bytes.",
             store.evictionMemoryBytes)
     }
 }

@@ -25,35 +25,45 @@ extension MetricsReport {
         let fences = node.metrics.fences
         report.counter(
             "fence_rounds_total",
-            "Attempts of this node to purge old deletes of a partition everywhere, by result.",
+            "Tombstone purge rounds coordinated by this node, each for one partition (key shard), "
+                + "by end: settled (replicas agreed to purge), abandoned (given up until later).",
             by: "end",
             [("settled", fences.settled), ("abandoned", fences.abandoned)])
         report.counter(
             "fence_rounds_without_all_total",
-            "Rounds of purging deletes that went on without an owner that was away.",
+            "Tombstone purge rounds that this node completed without an unavailable replica, to "
+                + "free memory. That replica must copy the partition again on its return.",
             fences.settledWithoutAll)
         report.counter(
             "partitions_forgotten_total",
-            "Partitions copied again: old deletes were purged while this node was away.",
+            "Times this node had to discard old data of a partition (key shard) and copy it "
+                + "again, because other replicas purged tombstones in its absence.",
             fences.forgotten)
         report.gauge(
-            "fence_rounds", "Rounds of purging deletes that are under way or waiting.",
+            "fence_rounds",
+            "Tombstone purge rounds running or queued on this node. In each, the replicas of one "
+                + "partition (key shard) agree on which tombstones can be removed.",
             node.fences.underWay)
         report.counter(
             "purged_total",
-            "Tombstones and expired values removed for good, after the owners had agreed.",
+            "Tombstones and expired values permanently removed from this node after the replicas "
+                + "agreed to the purge.",
             fences.purged)
         report.counter(
             "fenced_writes_total",
-            "Late writes refused, as newer deletes may be purged; a few are normal after outages.",
+            "Writes this node rejected as older than the fence (the cutoff time for purging "
+                + "tombstones), as they could restore deleted keys. A few are normal after "
+                + "outages.",
             fences.fencedWrites)
         report.counter(
             "fenced_copies_total",
-            "Copies from other owners refused because they were older than what had been purged.",
+            "Records received through repair or recovery that this node rejected as older than "
+                + "its cutoff time for purging tombstones, as they could restore deleted keys.",
             fences.fencedCopies)
         report.gauge(
             "fence_age_seconds",
-            "Seconds that the oldest tombstone has waited; trouble above twice --repair-purge.",
+            "Seconds that the oldest tombstone or expired value on this node has waited to be "
+                + "purged. More than twice --repair-purge means that purging is stuck.",
             Int(node.oldestFence().wholeMilliseconds / 1000))
     }
 }

@@ -42,7 +42,7 @@ struct Fences {
     var crowding = TombstoneCrowding.none
     /// Since when members could not be reached.
     var away: [NodeID: Instant] = [:]
-    /// Those without whom rounds went on since.
+    /// Unreachable members that rounds have gone on without.
     var leftOut: Set<NodeID> = []
 
     /// Rounds at a time.

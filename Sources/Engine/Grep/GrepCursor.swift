@@ -52,8 +52,8 @@ package struct GrepCursor: Equatable {
         self.notBefore = notBefore
     }
 
-    /// The same for all pages of a query: how long a page is, and what is carried anyway, may
-    /// differ.
+    /// A hash that all pages of a query share. It leaves out the page size and what the cursor
+    /// carries anyway, so those may differ.
     private static func mark(of query: GrepQuery, _ cluster: NodeID) -> UInt64 {
         var query = query
         (query.limit, query.cursor) = (nil, nil)

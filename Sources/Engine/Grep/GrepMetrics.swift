@@ -27,77 +27,118 @@ package struct GrepMetrics: Sendable {
 extension MetricsReport {
     static func greps(_ node: borrowing Node, _ report: inout Report) {
         let metrics = node.metrics.grep
-        report.counter("greps_total", "Greps of clients that this node coordinated.", metrics.greps)
+        report.counter(
+            "greps_total",
+            "Grep queries (cluster-wide searches of stored values) that this node coordinated for "
+                + "clients.",
+            metrics.greps)
         report.gauge(
-            "grep_streams", "Greps whose results clients are reading now.", node.greps.streams.count
+            "grep_streams",
+            "Grep queries coordinated by this node that are still running or returning results; "
+                + "limited by --grep-max-concurrent.",
+            node.greps.streams.count
         )
         report.counter(
-            "grep_incomplete_total", "Greps answered with a part missing, by reason.", by: "reason",
+            "grep_incomplete_total",
+            "Grep queries coordinated by this node that gave partial results, by each reason that "
+                + "applied: unreachable (no replica), deadline (timeout), bytes (size limit), "
+                + "overloaded (replicas busy), stale (replicas lack writes).",
+            by: "reason",
             GrepSummary.Reason.allCases.map {
                 ($0.name, metrics.incomplete[Int($0.rawValue)])
             })
         report.counter(
             "grep_replans_total",
-            "Times that an owner did not finish its part of a grep; another one takes over.",
+            "Times this node, as coordinator, had to reassign part of a grep query because a "
+                + "replica did not finish it.",
             metrics.replans)
         report.counter(
-            "grep_hedges_total", "Slow parts of greps that a second owner was asked for.",
+            "grep_hedges_total",
+            "Hedged grep requests: times this node, as coordinator, also sent a slow replica's "
+                + "part of a query to other replicas.",
             metrics.hedges)
         report.counter(
-            "grep_hedges_won_total", "Slow parts of greps that the second owner finished first.",
+            "grep_hedges_won_total",
+            "Hedged grep requests by this node in which the extra replicas were faster than the "
+                + "slow original one.",
             metrics.hedgesWon)
         report.counter(
             "grep_hedges_denied_total",
-            "Slow parts of greps not sent to a second owner, because too many already were.",
+            "Times this node did not hedge a slow part of a grep query (send it to an extra "
+                + "replica) because its 5% hedging budget was used up.",
             metrics.hedgesDenied)
         report.counter(
             "grep_replies_cut_total",
-            "Greps over the Redis protocol cut short as too large; a cursor leads to the rest.",
+            "Grep replies to Redis clients that this node truncated at the reply size limit. The "
+                + "client gets a cursor for the rest.",
             metrics.repliesCut)
     }
 
     static func search(_ node: borrowing Node, _ report: inout Report) {
         let metrics = node.metrics.grep
-        report.counter("searches_total", "Searches of the replicas on this node.", metrics.searches)
+        report.counter(
+            "searches_total",
+            "Local searches started on this node. A local search is one node's part of a "
+                + "cluster-wide grep query.",
+            metrics.searches)
         report.gauge(
-            "searches", "Searches of the replicas on this node that run or wait.",
+            "searches",
+            "Local searches (this node's part of a grep query) running or queued; limited by "
+                + "--grep-max-concurrent.",
             node.greps.own.count)
         report.counter(
             "searches_shared_total",
-            "Searches that joined an equal one under way and took over its first hits.",
+            "Local searches (this node's part of a grep query) that reused the scan of an "
+                + "identical concurrent search.",
             metrics.searchesShared)
         report.counter(
-            "searches_refused_total", "Searches refused because too many were waiting.",
+            "searches_refused_total",
+            "Local searches (this node's part of a grep query) rejected because "
+                + "--grep-max-concurrent was reached.",
             metrics.searchesRefused)
         report.counter(
             "searches_cancelled_total",
-            "Searches stopped early: limit reached, another owner faster, or client gone.",
+            "Local searches (this node's part of a grep query) cancelled, as when the result "
+                + "limit was reached, another replica was faster or the client left.",
             metrics.searchesCancelled)
         report.counter(
-            "searches_out_of_bytes_total", "Searches that stopped at the limit on bytes to read.",
+            "searches_out_of_bytes_total",
+            "Local searches (this node's part of a grep query) stopped by a byte limit, such as "
+                + "--grep-max-bytes or the query's --max-bytes.",
             metrics.searchesOutOfBytes)
         report.counter(
             "searched_documents_total",
-            "Documents that searches checked one by one, after fast scans and indexes.",
+            "Stored values that grep queries examined individually on this node. Values ruled out "
+                + "by an index or a fast prefilter are not counted.",
             metrics.searchedDocuments)
         report.counter(
-            "searched_bytes_total", "Bytes of documents that searches have read.",
+            "searched_bytes_total",
+            "Bytes of stored data that grep queries scanned on this node.",
             metrics.searchedBytes)
         report.counter(
             "search_skipped_bytes_total",
-            "Bytes of documents that searches skipped thanks to indexes.", metrics.skippedBytes)
+            "Bytes of stored data that grep queries skipped on this node because an index ruled "
+                + "out a match.",
+            metrics.skippedBytes)
         report.counter(
-            "indexes_built_total", "Search indexes built for memory segments.", metrics.indexesBuilt
+            "indexes_built_total",
+            "Grep indexes built and put to use on this node; each covers one segment (block of "
+                + "stored data).",
+            metrics.indexesBuilt
         )
         report.counter(
-            "indexed_bytes_total", "Bytes of memory segments read to build search indexes.",
+            "indexed_bytes_total",
+            "Bytes of stored data that this node read to build grep indexes, including indexes it "
+                + "then discarded.",
             metrics.indexedBytes)
         report.counter(
             "indexes_discarded_total",
-            "Search indexes built in vain: no memory for them, or their segment was gone.",
+            "Grep indexes that this node built but never used, because memory was short or the "
+                + "indexed data block had been freed.",
             metrics.indexesDiscarded)
         report.gauge(
-            "indexing", "1 while a search index for grep is being built, otherwise 0.",
+            "indexing",
+            "1 while this node is building a grep index, otherwise 0.",
             node.indexing.isUnderWay ? 1 : 0)
     }
 }

@@ -2,9 +2,9 @@ import GrepvineDistCore
 
 /// The partitions that an owner was asked for and does not search, and why.
 struct GrepRefusals: Equatable {
-    /// It does not own them at its epoch, or is still recovering.
+    /// Partitions that the node does not own at its epoch, or is still recovering.
     var foreign = PartitionSet()
-    /// It has not got what the query names of their keys (G4), or may have missed writes.
+    /// Partitions where the owner lacks versions the query names (G4), or may have missed writes.
     var behind = PartitionSet()
     /// The named keys among those of which it holds nothing at all: when no owner does, the key is
     /// gone.

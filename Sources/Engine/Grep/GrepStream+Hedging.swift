@@ -65,7 +65,7 @@ extension GrepStream {
         return isAny
     }
 
-    /// They came too late, or cannot do it: what they found is found by the source itself.
+    /// Drops a search's rivals, which came too late or failed: the search finds their hits itself.
     mutating func dropRivals(of search: UInt64) -> [Source] {
         var dropped: [Source] = []
         for index in sources.indices where sources[index].rival == search {

@@ -15,7 +15,7 @@ struct GrepStream {
         var partitions: PartitionSet
         /// The search at the owner: the request id that opened it.
         let search: UInt64
-        /// Of its latest hit: another owner can go on from here.
+        /// The key of the latest hit: another owner can go on from here.
         var last: Key?
         /// Batches that came.
         var received: UInt64 = 0
@@ -24,11 +24,11 @@ struct GrepStream {
         /// When it was last asked, and when to give up on it, while waiting.
         var asked: Instant
         var deadline: Instant
-        /// Its longest answer until now.
+        /// The longest that the owner has taken to answer so far.
         var longestAnswer = Duration.zero
         /// The search that it competes with: what it finds waits until one of them has won.
         var rival: UInt64?
-        /// It has something to show.
+        /// This rival has results to show.
         var isReady = false
         /// Others were set on it: once is enough.
         var wasHedged = false

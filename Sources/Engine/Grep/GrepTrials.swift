@@ -2,9 +2,9 @@ import GrepvineDistCore
 
 /// Which owners were asked for a part of a grep in vain.
 struct GrepTrials {
-    /// They failed, or do not own it.
+    /// Owners that failed, or turned out not to own the partitions.
     var failed: [NodeID] = []
-    /// They have not got what the query names (G4), or may have missed writes. They may be asked
+    /// Owners that lack versions the query names (G4), or may have missed writes. They may be asked
     /// again.
     var behind: [NodeID] = []
     /// Since when that was so of all that are left.

@@ -44,13 +44,13 @@ package struct Ground: ~Copyable {
     var longElsewhere: Set<KeyHash> = []
     /// Which partitions this node may answer reads of (R5).
     var recoveryTracker: RecoveryTracker?
-    /// Of which this node knows less than other owners (G2).
+    /// Partitions in which this node may have missed writes that other owners have (G2).
     var missed = MissedWrites()
     var keeping = KeepingState()
 
     // What comes of it.
     var deadlines: Deadlines<Deadline>
-    /// The same for some milliseconds, which those would make ten times as long.
+    /// Timers for pauses of a few milliseconds, which `deadlines` would make ten times as long.
     private(set) var pauses: Deadlines<Deadline>
     /// What the runtime is to do.
     package var effects: [Effect] = []

@@ -5,7 +5,7 @@ enum InternalEvent {
     // Of the owners of partitions.
     /// An owner may lack something of the partition.
     case dirty(Partition, at: NodeID)
-    /// These owners have missed a write that others have taken.
+    /// The given owners have missed a write that others have taken.
     indirect case missed(PendingWrite, by: [NodeID])
     /// An owner is silent for longer than usual, again and again.
     case silent(NodeID)

@@ -4,15 +4,20 @@ import GrepvineDistCore
 extension MetricsReport {
     static func hints(_ node: borrowing Node, _ report: inout Report) {
         report.gauge(
-            "hints", "Writes kept for owners that missed them, one for each key and owner.",
+            "hints",
+            "Hints held by this node: writes that another replica missed, kept for hinted "
+                + "handoff. One per key and target replica.",
             node.hints.count)
         report.gauge(
             "hint_bytes",
-            "Memory taken by hints (writes that an owner missed and will get later), in bytes.",
+            "Memory this node uses for hints (writes kept for a replica that missed the "
+                + "original), in bytes.",
             node.hints.bytes)
         report.header(
             "hints_total", "counter",
-            "Writes kept for owners that missed them, by event; repair sees to dropped ones.")
+            "Hinted handoff writes on this node, by target replica (owner) and event: queued, "
+                + "replayed, expired (--hints-age), dropped (no room). Anti-entropy repairs the "
+                + "last two.")
         for owner in node.hints.owners {
             guard let counts = node.hints.targets[owner]?.counts else { continue }
             for (event, count) in [

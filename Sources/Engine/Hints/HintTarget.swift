@@ -135,7 +135,7 @@ struct HintTarget {
         if count == 0, isTold { missed = PartitionSet() }
     }
 
-    /// It was not taken: again later.
+    /// Puts back a hint that the owner did not take, to be sent again later.
     mutating func putBack(_ number: UInt64) {
         guard let sent = sent.removeValue(forKey: number) else { return }
         sentBytes -= sent.hint.size

@@ -148,9 +148,9 @@ extension Ground {
         keeping.forgot[partition] = keeping.noted
     }
 
-    /// Of versions that were written over, this node knows those that come from now on. An earlier
-    /// life may have held any of those before, up to its latest stamp. When that is lost, it may
-    /// have been as late as now: so this node must know what time it is.
+    /// Starts remembering overwritten versions from now on. An earlier life may have held any
+    /// version up to its latest stamp. If that stamp is lost, it may have been as late as now, so
+    /// this node must know what time it is.
     mutating func rememberFromNow() {
         if keeping.isWhole { return remember(after: keeping.restored) }
         keeping.remembersNothing = !time.isKnown
@@ -189,7 +189,7 @@ extension Ground {
         store.hasFreed || !keeping.forgot.isEmpty || keeping.wasComplete != isComplete
     }
 
-    /// It cannot wait: somebody is to be answered then, or the marks promise too much.
+    /// The marks must be written now: a reply waits for them, or those on disk promise too much.
     package var needsMarks: Bool {
         (keeping.wasComplete && !isComplete)
             || keeping.flushes.contains { $0.noted > keeping.taken }

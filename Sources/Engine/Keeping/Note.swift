@@ -5,7 +5,7 @@ import GrepvineDistCore
 enum Note: Hashable {
     /// Where the node stands with the others about a partition (T2–T4).
     case fence(FenceTable.Entry)
-    /// It takes nothing older than the ballot until the operation is over (C2).
+    /// The node accepts nothing older than the ballot until the operation is over (C2).
     case promise(Version, Key, program: CommitRecord.ID?)
     /// Some values went for room, so that older ones of other owners must stay out (E1).
     case evictions

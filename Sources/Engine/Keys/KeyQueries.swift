@@ -22,16 +22,16 @@ package struct KeyQueries {
         var cursor: UInt64
         /// About how many keys.
         var limit: Int
-        /// Of values that the keys are to have; nil for all.
+        /// The type of value that the keys must have; nil for any.
         var kind: UInt8?
     }
 
     /// Whom a question went to in vain, and what those can say who are asked next.
     struct Attempt {
         let deadline: Instant
-        /// They recover, or may have missed writes.
+        /// Owners that are recovering, or may have missed writes.
         var behind: Set<NodeID> = []
-        /// They gave no answer in time.
+        /// Owners that did not answer in time.
         var silent: Set<NodeID> = []
         /// Nobody has everything: whoever has most of it is to tell what there is.
         var takesGaps = false
@@ -281,7 +281,7 @@ extension KeyQueries {
         }
     }
 
-    /// Of the keys in one page, which must fit a frame.
+    /// Maximum bytes of keys in one page, which must fit into a frame.
     private static let mostKeyBytes = 4 << 20
 
     mutating func onKeys(

@@ -5,20 +5,29 @@ extension MetricsReport {
     static func chaos(_ counts: ChaosCounts?, _ report: inout Report) {
         guard let counts else { return }
         report.counter(
-            "chaos_dropped_total", "Datagrams and frames of peers dropped on purpose.",
+            "chaos_dropped_total",
+            "Internode messages (UDP and TCP) dropped on this node by fault injection (grepvine "
+                + "chaos).",
             counts.dropped)
         report.counter(
-            "chaos_delayed_total", "Datagrams and frames of peers delayed on purpose.",
+            "chaos_delayed_total",
+            "Internode messages (UDP and TCP) delayed on this node by fault injection (grepvine "
+                + "chaos).",
             counts.delayed)
         report.counter(
-            "chaos_duplicated_total", "Datagrams and frames of peers delivered twice on purpose.",
+            "chaos_duplicated_total",
+            "Internode messages (UDP and TCP) duplicated on this node by fault injection "
+                + "(grepvine chaos).",
             counts.duplicated)
         report.counter(
             "chaos_overflowed_total",
-            "Datagrams and frames lost because too many were delayed on purpose.",
+            "Internode messages lost on this node because the delay buffer of fault injection "
+                + "(grepvine chaos) was full.",
             counts.overflowed)
         report.gauge(
-            "chaos_held_bytes", "Bytes of peer messages that are being delayed on purpose.",
+            "chaos_held_bytes",
+            "Bytes of internode messages currently delayed on this node by fault injection "
+                + "(grepvine chaos).",
             counts.heldBytes)
     }
 }

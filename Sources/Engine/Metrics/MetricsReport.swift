@@ -64,42 +64,68 @@ package enum MetricsReport {
     private static func store(_ store: StoreStatistics, _ report: inout Report) {
         report.gauge(
             "disk_value_bytes",
-            "Bytes of live records that are on the disk only, to save memory; reads wait for it.",
+            "Bytes of live data that this node keeps only on disk to save memory; the keys stay "
+                + "in memory.",
             store.coldBytes)
-        report.gauge("keys", "Live keys that this node holds.", store.liveKeys)
+        report.gauge(
+            "keys",
+            "Keys stored on this node, excluding tombstones. A sum over all nodes counts each key "
+                + "once per replica.",
+            store.liveKeys)
         report.gauge(
             "tombstones",
-            "Deleted and expired keys remembered, so that old copies bring no value back.",
+            "Tombstones on this node: markers of deleted or expired keys that stop stale replicas "
+                + "from restoring the value.",
             store.tombstones)
         report.gauge(
-            "tombstone_bytes", "Memory taken by tombstones, in bytes.", store.tombstoneBytes)
-        report.gauge("expiring_keys", "Live keys that have an expiry time.", store.expiringKeys)
+            "tombstone_bytes",
+            "Memory used by tombstones (markers of deleted or expired keys) on this node, in "
+                + "bytes.",
+            store.tombstoneBytes)
+        report.gauge(
+            "expiring_keys",
+            "Keys stored on this node that have a TTL.", store.expiringKeys)
         report.counter(
-            "expired_keys_total", "Values that expired and were removed.", store.expiredKeys)
+            "expired_keys_total",
+            "Keys on this node that were replaced by a tombstone because their TTL ran out.",
+            store.expiredKeys)
         report.gauge(
             "memory_segments",
-            "Segments that hold records, in memory or, with a data directory, only on the disk.",
+            "Segments (append-only blocks of stored data) on this node, including those kept only "
+                + "on disk.",
             store.segments)
         report.gauge(
             "memory_allocated_bytes",
-            "Memory taken by segments, key index, grep indexes and noted evictions, in bytes.",
+            "Memory allocated by this node's storage engine for data, indexes and eviction "
+                + "history, including unused space, in bytes.",
             store.allocatedBytes)
         report.gauge(
             "memory_live_bytes",
-            "Memory taken by records in use and by remembered deletes, in bytes.", store.liveBytes)
+            "Memory used by current keys, values and tombstones on this node, excluding indexes, "
+                + "in bytes.",
+            store.liveBytes)
         report.gauge(
-            "memory_dead_bytes", "Memory taken by records that were replaced or deleted, in bytes.",
+            "memory_dead_bytes",
+            "Memory on this node held by overwritten or deleted data until compaction frees it, "
+                + "in bytes.",
             store.deadBytes)
         report.gauge(
-            "memory_index_bytes", "Memory taken by the key index, in bytes.", store.indexBytes)
+            "memory_index_bytes",
+            "Memory used by this node's key index (the hash table for key lookups), in bytes. "
+                + "Grep indexes are not included.",
+            store.indexBytes)
         report.gauge(
-            "grep_index_bytes", "Memory taken by search indexes, in bytes.", store.searchIndexBytes)
+            "grep_index_bytes",
+            "Memory used by the indexes that speed up grep queries on this node, in bytes.",
+            store.searchIndexBytes)
         report.gauge(
-            "grep_indexed_bytes", "Bytes of memory segments that search indexes cover.",
+            "grep_indexed_bytes",
+            "Bytes of stored data on this node that are currently covered by a grep index.",
             store.searchIndexedBytes)
         report.counter(
             "cleaner_copied_bytes_total",
-            "Bytes of records copied so that their old memory segments could be freed.",
+            "Bytes of live data that compaction on this node copied in order to free old storage "
+                + "blocks.",
             store.copiedBytes)
     }
 
@@ -107,49 +133,68 @@ package enum MetricsReport {
         let metrics = node.metrics
         report.gauge(
             "topology_epoch",
-            "Number of the present topology, which rises with each change; 0 before there is one.",
+            "Version of the cluster topology (members and replica placement) that this node uses. "
+                + "Rises with each change; 0 until the node has a topology.",
             Int(clamping: node.topology?.epoch ?? 0))
         let members = node.members()
         report.add(
-            "members", "gauge", "Members of the cluster by state.", by: "state",
+            "members", "gauge",
+            "Cluster nodes as seen by this node, by state: alive, suspect (failed a probe), dead "
+                + "(declared failed), left (shut down cleanly).",
+            by: "state",
             ["alive", "suspect", "dead", "left"].map { liveness in
                 (liveness, UInt64(members.count { $0.liveness.rawValue == liveness }))
             })
         report.gauge(
             "recovering_partitions",
-            "Partitions that this node recovers; quorums do not count its answers yet.",
+            "Partitions (key shards) that this node is still restoring from other replicas, as "
+                + "after a restart. Its copies of these do not count toward read quorums.",
             node.ground.unsynced)
         report.gauge(
             "behind_partitions",
-            "Partitions of which this node may lack writes that other owners have taken.",
+            "Partitions (key shards) for which this node may be missing writes that other "
+                + "replicas have acknowledged.",
             node.ground.missed.count)
         report.gauge(
             "sync_pulls",
-            "Copies of partitions that this node fetches or will fetch, one for each owner asked.",
+            "Recovery transfers to this node that are running or queued, one per partition (key "
+                + "shard) and source replica.",
             node.recovery.waiting
         )
         report.counter(
-            "sync_sent_bytes_total", "Bytes of records sent to owners that recover.",
+            "sync_sent_bytes_total",
+            "Bytes of data this node streamed to replicas that were recovering, as after a "
+                + "restart.",
             metrics.syncBytes)
         let work = node.pendingWork
         report.gauge(
             "pending_writes",
-            "Writes not yet confirmed by all owners, also when the client has its answer.",
+            "Writes coordinated by this node that still await a replica's acknowledgement, even "
+                + "if the client already has its reply.",
             work.writes)
         report.gauge(
-            "pending_write_bytes", "Bytes of records that some owner has not confirmed yet.",
+            "pending_write_bytes",
+            "Size of the writes coordinated by this node that still await a replica's "
+                + "acknowledgement, in bytes.",
             work.writeBytes)
-        report.gauge("pending_reads", "Reads that wait for other owners.", work.reads)
+        report.gauge(
+            "pending_reads",
+            "Reads coordinated by this node that are waiting for replies from replicas.", work.reads
+        )
         report.add(
-            "outbox_bytes", "gauge", "Bytes that wait to be sent to a peer.", by: "peer",
+            "outbox_bytes", "gauge",
+            "Bytes waiting in this node's send queue, by destination node (peer).", by: "peer",
             node.peers.all.map { ($0.name, UInt64($0.outbox.count)) })
         report.counter(
-            "outbox_dropped_total", "Frames for a peer dropped because too much was waiting.",
+            "outbox_dropped_total",
+            "Internode messages this node dropped because the send queue was full, by destination "
+                + "node (peer).",
             by: "peer",
             node.peers.all.map { ($0.name, UInt64($0.outbox.dropped)) })
         report.header(
             "compressed_bytes_total", "counter",
-            "Bytes of frame bodies for a peer that were compressed, before and after.")
+            "Payload bytes of internode messages that this node compressed, by destination node "
+                + "(peer) and stage (before or after compression).")
         for peer in node.peers.all {
             for (stage, bytes) in [
                 ("before", peer.outbox.compressed.before), ("after", peer.outbox.compressed.after),
@@ -159,28 +204,37 @@ package enum MetricsReport {
                     + "\(bytes)\n"
             }
         }
-        report.counter("frames_total", "Frames received from peers.", metrics.frames)
         report.counter(
-            "invalid_frames_total", "Frames received that could not be understood.",
+            "frames_total",
+            "Internode TCP messages (frames) received by this node.", metrics.frames)
+        report.counter(
+            "invalid_frames_total",
+            "Malformed or unknown messages (frames) that this node received over the binary RPC "
+                + "protocol.",
             metrics.invalidFrames)
         report.counter(
             "handshakes_refused_total",
-            "Connections refused: other cluster or protocol version, or a node id used twice.",
+            "Incoming RPC connections this node rejected for a wrong cluster, an incompatible "
+                + "protocol version or a duplicate node id.",
             metrics.handshakesRefused)
         report.counter(
             "clock_refused_total",
-            "Timestamps refused: more than half a second ahead of the cluster's time.",
+            "Received timestamps that this node rejected as more than 500 ms in the future. An "
+                + "increase indicates clock skew.",
             node.ground.clock.refused)
     }
 
     private static func sealing(_ node: borrowing Node, _ report: inout Report) {
         let gossipGuard = node.gossipGuard
         report.counter(
-            "gossip_opened_total", "Sealed gossip datagrams that were decrypted.",
+            "gossip_opened_total",
+            "Encrypted gossip packets that this node decrypted and accepted.",
             gossipGuard.opened)
         report.header(
             "gossip_turned_away_total", "counter",
-            "Gossip datagrams refused by the encryption check, by reason.")
+            "Gossip packets rejected by this node's encryption and replay checks, by reason, such "
+                + "as in-clear (unencrypted), no-keys (this node has no key), forged (failed "
+                + "authentication), earlier-life (predates the sender's restart).")
         for refusal in SealRefusal.allCases {
             report.text +=
                 "grepvine_gossip_turned_away_total{reason=\"\(refusal.rawValue)\"}"
@@ -188,16 +242,22 @@ package enum MetricsReport {
         }
         report.counter(
             "gossip_notices_total",
-            "Notices of other members that they refuse this node's datagrams.",
+            "Notices received from other nodes that they reject this node's gossip, as when "
+                + "encryption keys or settings differ.",
             gossipGuard.notices)
         report.gauge(
             "gossip_replay_senders",
-            "Members whose sealed datagrams are checked for replays.", gossipGuard.senders)
+            "Senders of encrypted gossip whose recent nonces this node tracks to detect replayed "
+                + "packets.",
+            gossipGuard.senders)
         report.gauge(
-            "gossip_keys", "Encryption keys in the gossip keyring.",
+            "gossip_keys",
+            "Gossip encryption keys in this node's keyring; 0 if none is configured.",
             node.keyring.ring?.keys.count ?? 0)
         report.gauge(
-            "gossip_keyring_version", "Version of the gossip keyring; it rises with each change.",
+            "gossip_keyring_version",
+            "Version of the cluster's set of gossip encryption keys as known to this node. Rises "
+                + "with each change and should be equal on all nodes.",
             Int(clamping: node.keyring.ring?.version.number ?? 0))
     }
 }

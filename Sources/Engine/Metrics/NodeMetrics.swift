@@ -4,14 +4,14 @@ package import GrepvineDistCore
 package struct ProcessFacts: Sendable {
     package var id: Int32 = 0
     package var clientLimit = 0
-    /// Of the last whole second.
+    /// Requests in the last whole second.
     package var requestsPerSecond: UInt64 = 0
     package var receivedPerSecond: UInt64 = 0
     package var sentPerSecond: UInt64 = 0
-    /// Of all connections since the start, as of the last second.
+    /// Bytes received on all connections since the start, as of the last second.
     package var bytesReceived: UInt64 = 0
     package var bytesSent: UInt64 = 0
-    /// Of the machine's memory that the process ever had at once.
+    /// Peak resident memory of the process.
     package var mostMemory = 0
     /// Processor time since the start, in the kernel and outside of it.
     package var systemSeconds = 0.0
@@ -51,7 +51,7 @@ package struct DiskMetrics: Sendable {
 /// What a node counts about itself since it started. Gauges are read from the state instead.
 package struct NodeMetrics: Sendable {
     package var started = WallTime(milliseconds: 0)
-    /// Of the whole process, as of the last second.
+    /// Resident memory of the whole process in bytes, as of the last second.
     package var residentBytes = 0
     package var requests: UInt64 = 0
     package var hits: UInt64 = 0
@@ -85,7 +85,7 @@ package struct NodeMetrics: Sendable {
     package var fences = FenceMetrics()
     package var grep = GrepMetrics()
     package var httpRequests: UInt64 = 0
-    /// Of the state file, and syncs of it and of its directory.
+    /// Writes of the state file, and syncs of it and of its directory.
     package var stateWrites: UInt64 = 0
     package var stateSyncs: UInt64 = 0
     /// Nil for a node in memory.
@@ -96,7 +96,7 @@ package struct NodeMetrics: Sendable {
     package var chaos: ChaosCounts?
     package var connections: UInt64 = 0
     package var openConnections = 0
-    /// Those among them that are with other nodes.
+    /// Open connections with other nodes.
     package var peerConnections = 0
     package var connectionsRefused: UInt64 = 0
     package var connectionsCutOff: UInt64 = 0
@@ -117,10 +117,10 @@ extension MetricsReport {
             "build_info", "gauge", "Version of this node as a label; the value is always 1.")
         report.text += "grepvine_build_info{version=\"\(ServerIdentity.version)\"} 1\n"
         report.text += """
-            # HELP process_start_time_seconds When the node started, since 1970.
+            # HELP process_start_time_seconds Start time of this node, in Unix epoch seconds.
             # TYPE process_start_time_seconds gauge
             process_start_time_seconds \(metrics.started.milliseconds / 1000)
-            # HELP process_resident_memory_bytes Memory that the process has of the machine.
+            # HELP process_resident_memory_bytes Resident memory (RSS) of the process, in bytes.
             # TYPE process_resident_memory_bytes gauge
             process_resident_memory_bytes \(metrics.residentBytes)
 
@@ -130,126 +130,162 @@ extension MetricsReport {
     static func requests(_ metrics: NodeMetrics, _ report: inout Report) {
         report.counter(
             "requests_total",
-            "Client requests about keys, and greps; MGET counts each key, PING does not count.",
+            "Client requests received by this node: key commands, scripts, greps and admin calls. "
+                + "MGET counts once per key; PING is not counted.",
             metrics.requests)
         report.counter(
-            "http_requests_total", "Requests over HTTP, for any resource.",
+            "http_requests_total",
+            "HTTP requests received by this node, including health checks, scrapes and malformed "
+                + "requests.",
             metrics.httpRequests)
         report.counter(
             "keyspace_hits_total",
-            "GETs that found a value; commands on hashes, lists and sets are not counted.",
+            "Plain key reads (such as GET) through this node that found a value. Hash, list and "
+                + "set commands are not counted.",
             metrics.hits)
         report.counter(
             "keyspace_misses_total",
-            "GETs that found no value; commands on hashes, lists and sets are not counted.",
+            "Plain key reads (such as GET) through this node that found no value. Hash, list and "
+                + "set commands are not counted.",
             metrics.misses)
         report.counter(
             "writes_total",
-            "Successful SETs and DELs; each owner counts those that the Swift client sent to it.",
+            "Successful plain writes (SET, DEL) coordinated by this node. A write that the Swift "
+                + "client sends directly to replicas counts once on each replica.",
             metrics.writes)
         report.counter(
             "write_failures_total",
-            "SETs and DELs through this node that ended in an error; some may have taken effect.",
+            "Plain writes (SET, DEL) coordinated by this node that returned an error. Some may "
+                + "still have taken effect.",
             metrics.writeFailures)
         report.counter(
             "read_failures_total",
-            "Reads that missed their consistency level, but for those inside INCR and its kind.",
+            "Reads coordinated by this node that failed to reach their consistency level. Reads "
+                + "inside atomic commands (such as INCR) and scripts are not counted.",
             metrics.readFailures)
         report.counter(
             "write_restamps_total",
-            "Writes sent again with a newer timestamp, as an owner had something newer.",
+            "Times this node, as coordinator, had to retry a write with a newer timestamp because "
+                + "a replica rejected it as too old.",
             metrics.restamps)
         report.counter(
             "operations_total",
-            "Commands like INCR, HGET and EVAL that this node executed, also for other nodes.",
+            "Atomic commands (such as INCR, HGET, EVAL) executed by this node, including failed "
+                + "ones and those forwarded by other nodes.",
             metrics.operations)
         report.counter(
             "operation_retries_total",
-            "Rounds of atomic operations repeated because a newer write came first.",
+            "Times an atomic command (such as INCR) or script on this node had to start over "
+                + "because of contention on a key.",
             metrics.operationDefeats)
         report.counter(
             "operations_reclaimed_total",
-            "Atomic operations finished for a client although their leading node was lost.",
+            "Atomic commands (such as INCR) whose result this node recovered, or that it safely "
+                + "ran again, after losing the node it had forwarded the command to.",
             metrics.operationsReclaimed)
         report.counter(
             "operations_abandoned_total",
-            "Tries to free keys blocked by atomic operations whose node died, hangs or is slow.",
+            "Attempts by this node to release a key still reserved for an atomic command (such as "
+                + "INCR) whose coordinator is dead or slow.",
             metrics.promisesEnded)
         report.counter(
             "programs_finished_total",
-            "Scripts and commands on several keys finished here for a node that was gone or slow.",
+            "Scripts, transactions and multi-key commands whose writes this node completed "
+                + "because their coordinator was dead or slow.",
             metrics.programsFinished)
         report.counter(
             "versions_reused_total",
-            "Records refused: the same version is stored with another value. Must stay 0.",
+            "Records this node rejected because it stores a different value under the same key "
+                + "and version (write timestamp). Anything above 0 indicates a bug.",
             metrics.versionsReused)
         report.counter(
             "read_repairs_total",
-            "Outdated copies of keys that reads found on an owner and replaced.",
+            "Read repairs: stale copies of a key, on any replica, updated by reads that this node "
+                + "coordinated.",
             metrics.readRepairs)
         report.counter(
             "read_hedges_total",
-            "Reads for which one more owner was asked, because the first ones were slow.",
+            "Hedged reads: times this node, as coordinator, asked an extra replica because the "
+                + "first ones were slow.",
             metrics.readHedges)
         report.counter(
             "read_hedges_spared_total",
-            "Slow reads not sent to a second owner, because one read in twenty already was.",
+            "Slow reads that this node did not hedge (send to an extra replica) because its "
+                + "hedging budget of 5% of reads was used up.",
             metrics.readHedgesSpared)
         report.counter(
             "overloaded_total",
-            "Requests of clients and nodes refused: memory is full, or too much is under way.",
+            "Requests from clients or other nodes that this node rejected because memory or disk "
+                + "was full or too many requests were in flight.",
             metrics.overloaded)
         report.counter(
             "state_writes_total",
-            "Writes of the state file (node id and topology), at the start and after changes.",
+            "Times this node wrote its state file (node id and cluster topology), at startup and "
+                + "after changes.",
             metrics.stateWrites)
         report.counter(
             "state_syncs_total",
-            "Calls of fsync for the state file (node id and topology) and its directory.",
+            "Calls to fsync for this node's state file (node id and cluster topology) and its "
+                + "directory.",
             metrics.stateSyncs)
         if let disk = metrics.disk { Self.disk(disk, &report) }
         report.counter(
             "disk_value_reads_total",
-            "Values that a client waited for because the disk had to be read.",
+            "Values this node had to read from disk while a request waited, because they were not "
+                + "in memory.",
             metrics.coldReads)
         report.counter(
             "slow_peers_total",
-            "Times a node left three calls in a row unanswered, so that it is asked last for now.",
+            "Times this node marked another node as slow after three or more unanswered requests "
+                + "in a row. A slow node is temporarily the last replica to be asked.",
             metrics.routesAvoided)
         report.gauge(
-            "connections", "Open connections, those to peers included.", metrics.openConnections)
+            "connections",
+            "TCP connections open on this node, with clients and with other nodes.",
+            metrics.openConnections)
         report.counter(
             "connections_total",
-            "Connections since the start, those with other nodes and failed attempts included.",
+            "TCP connections accepted or initiated by this node, with clients and other nodes, "
+                + "including failed attempts.",
             metrics.connections)
         report.counter(
             "connections_refused_total",
-            "Connections refused, or closed for newer ones, at --max-connections or the file limit.",
+            "Connections this node rejected, or closed to admit newer ones, because it reached "
+                + "--max-connections or the file descriptor limit.",
             metrics.connectionsRefused)
         report.counter(
             "connections_cut_off_total",
-            "Connections closed because a client or node stalled or did not read its answers.",
+            "Connections this node closed because the other end stalled for --client-patience or "
+                + "let unread replies exceed the output buffer limit.",
             metrics.connectionsCutOff)
     }
 
     private static func disk(_ disk: DiskMetrics, _ report: inout Report) {
-        report.gauge("disk_files", "Files of records in the data directory.", disk.files)
-        report.gauge("disk_bytes", "Bytes that files of records take on the disk.", disk.bytes)
         report.gauge(
-            "disk_free_bytes", "Bytes that the file system of the data directory has left.",
+            "disk_files",
+            "Data files (holding keys and values) in this node's --data directory.", disk.files)
+        report.gauge(
+            "disk_bytes",
+            "Total size of the data files in this node's --data directory, in bytes.", disk.bytes)
+        report.gauge(
+            "disk_free_bytes",
+            "Free space on the file system of this node's --data directory, in bytes.",
             disk.free)
         report.counter(
-            "disk_written_bytes_total", "Bytes of records written to the data directory.",
+            "disk_written_bytes_total",
+            "Bytes written to the data files in this node's --data directory.",
             disk.written)
         report.counter(
-            "disk_syncs_total", "Times that records were synced to the disk.", disk.syncs)
+            "disk_syncs_total",
+            "Times this node flushed its data files to disk (see --fsync).", disk.syncs)
         report.counter(
             "disk_sync_microseconds_total",
-            "Time that syncing records to the disk took, in microseconds.",
+            "Time this node spent flushing its data files to disk (see --fsync), in microseconds.",
             UInt64(disk.syncTime.wholeNanoseconds / 1000))
         report.gauge(
             "disk_refuses",
-            "1 while no file for new records can be made, mostly for want of room: writes fail.",
+            "1 if this node cannot create a data file (usually a full disk), which makes writes "
+                + "fail, or could not in the last 10 seconds; otherwise 0.",
             disk.refusal == nil ? 0 : 1)
     }
 }

@@ -16,7 +16,7 @@ struct HandedID: Hashable {
 /// before somebody asks.
 struct KeptAnswers {
     struct Answer {
-        /// Of the record that came with it.
+        /// The version of the record that came with the answer.
         let version: Version
         /// Nil for one that was too long to be sent to all owners.
         let response: [UInt8]?
@@ -29,7 +29,7 @@ struct KeptAnswers {
 
     /// Bytes in one log.
     private static let most = 8 << 20
-    /// Of one answer, in bytes.
+    /// Maximum size of one answer, in bytes.
     static let longest = 64 << 10
 
     private let span: Duration

@@ -14,11 +14,11 @@ struct LostPieces {
     static let interval = Duration.seconds(1)
     /// So many are looked at in one interval.
     private static let most = 500
-    /// Of those that have gone many more are passed over: a hash that changes all the time leaves
-    /// thousands in a second.
+    /// Maximum pieces passed over in one interval, counting those already gone: a hash that changes
+    /// all the time leaves thousands a second.
     private static let mostGone = 10_000
 
-    /// Those to look at now.
+    /// Takes the pieces that are due to be checked.
     mutating func takeDue(where isThere: (Key) -> Bool) -> [Key] {
         var due: [Key] = []
         var passed = 0
@@ -83,7 +83,7 @@ extension Operations {
 }
 
 extension Ground {
-    /// Of a value that this node stores; nil when there is none.
+    /// The version of a value that this node stores; nil when there is none.
     fileprivate func liveVersion(of key: Key, _ partition: Partition) -> Version? {
         key.bytes.withUnsafeBytes { bytes in
             let record = store.find(bytes, store.hash(of: bytes, partition: partition))

@@ -11,7 +11,7 @@ struct PieceWork {
     var open = 0
     /// The list itself, which is written after its new pieces.
     var list: Record?
-    /// Those that it will not have any more, by their names.
+    /// Names of the pieces that the collection will no longer have.
     var dropped: [[UInt8]] = []
 }
 

@@ -6,9 +6,9 @@ import GrepvineTransport
 /// what it changed is written: all of it or nothing (docs/decisions/0037).
 struct RunningProgram {
     enum Stage {
-        /// Its keys are read, and nothing has happened yet.
+        /// The program's keys are being read, and nothing has changed yet.
         case reading
-        /// Its commit record is written.
+        /// The program's commit record is being written.
         case deciding
         /// What it has decided is written, or its only key.
         case writing
@@ -37,7 +37,7 @@ struct RunningProgram {
     var onlyLooks: Bool
     /// How often it has begun anew.
     var attempts = 0
-    /// It will go on after a while, or was called before that.
+    /// Whether the program is pausing, or was woken before its pause ended.
     var rest = Rest.none
     /// The keys that its client waits for.
     var awaited: Set<KeyHash> = []
@@ -59,7 +59,7 @@ struct RunningProgram {
         return open == 0
     }
 
-    /// It has looked, and what its client waits for was not there.
+    /// The program has read its keys, and what its client waits for was not there.
     var isWaiting: Bool {
         program.patience != nil && onlyLooks && attempts > 0 && stage == .reading
     }
@@ -351,7 +351,7 @@ extension Operations {
         read(run.program.keys, for: id, &ground)
     }
 
-    /// Its client has gone. What is being written goes on.
+    /// Ends the programs of a client that has gone. Those that are already writing go on.
     mutating func endAll(of session: UInt64, _ ground: inout Ground) {
         for id in programs.keys.sorted() {
             guard let run = programs[id], run.request.session == session,
@@ -381,7 +381,8 @@ extension Program {
         Workspace.keyPlaces(of: command).map { Key(command[$0]) }
     }
 
-    /// Its reply. Commands that fail do not undo the others, and nothing of them stays.
+    /// Runs the program and returns its reply. A command that fails leaves no changes and does not
+    /// undo the others.
     ///
     /// - Parameter guess: what keys may hold that a script asks for and that were not read. The
     ///   script goes on with that, only to tell what else it will ask for.

@@ -113,7 +113,7 @@ extension Operations {
         inquire(number, inquiry, &ground)
     }
 
-    /// It has counted, and the client hears what it answered.
+    /// Gives the client the reply of a reclaimed operation that has taken effect.
     private mutating func conclude(
         _ number: UInt64, _ response: [UInt8], _ ground: inout Ground
     ) {
@@ -125,7 +125,7 @@ extension Operations {
         answer(lost.asker, response, &ground)
     }
 
-    /// It has not counted, and never will.
+    /// Retries a reclaimed operation that has not taken effect and never will.
     mutating func doAnew(_ number: UInt64, _ ground: inout Ground) {
         guard let lost = take(number) else { return }
         guard lost.deadline > ground.now.instant else {

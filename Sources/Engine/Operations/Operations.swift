@@ -82,7 +82,7 @@ struct CommitPlaces {
 
 /// A program of a node that seems to be gone.
 struct Decision {
-    /// Its keys that have not been written yet.
+    /// How many of the program's keys have not been written yet.
     var open = 0
     /// Some could not be written now.
     var hasFailed = false

@@ -43,11 +43,11 @@ struct ReclaimMessage: Equatable {
 /// `reclaimReply`: what an owner knows of the operation. A code (8 bytes), and for a write that it
 /// has taken the version (16) and what the operation answered, as far as the owner has that.
 enum ReclaimReply: Equatable {
-    /// It has never taken part, and will not.
+    /// The owner never took part in the operation, and never will.
     case refused
-    /// It stores the write that the operation was part of, or something newer in its place.
+    /// The owner stores the write that the operation was part of, or something newer in its place.
     case taken(Version, response: [UInt8])
-    /// It has restarted since, or so much has come since that it has forgotten.
+    /// The owner no longer knows: it has restarted, or too much has arrived since.
     case unknown
 
     func encoded() -> [UInt8] {

@@ -54,7 +54,8 @@ package struct Subscriptions {
         clients[client]?.values.reduce(0) { $0 + $1.count } ?? 0
     }
 
-    /// The same without channels of the kind `shard`, or only those, which clients count apart.
+    /// A client's shard subscriptions if `kind` is `shard`, otherwise all its other subscriptions:
+    /// clients count the two separately.
     package func count(of client: UInt64, besides kind: Kind) -> Int {
         let shards = clients[client]?[.shard]?.count ?? 0
         return kind == .shard ? shards : count(of: client) - shards

@@ -14,7 +14,7 @@ struct Recovery {
         var triesLeft = 4
         /// Every record so far could be merged.
         var isWhole = true
-        /// Of the keys that came.
+        /// Hashes of the keys copied so far.
         var names: Set<UInt64> = []
     }
 

@@ -52,7 +52,7 @@ enum FetchMessage: Equatable {
 
 /// What came of records that were fetched.
 enum FetchResult: UInt8 {
-    /// They were there by now, or are not taken yet.
+    /// The records had arrived in the meantime, or cannot be accepted yet.
     case nothing = 0
     case merged = 1
     /// The store is full.

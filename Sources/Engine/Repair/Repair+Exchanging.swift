@@ -125,7 +125,7 @@ extension Repair {
         ground.confirm(partitions, by: peer, at: ground.now.instant - age)
     }
 
-    /// Of what both found to differ, each partition is reconciled by one of them.
+    /// Leaves partitions to the peer: when both owners find a difference, only one reconciles it.
     private mutating func leave(
         _ partitions: [Partition], to peer: NodeID, _ ground: inout Ground
     ) {

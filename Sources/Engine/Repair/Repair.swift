@@ -52,7 +52,7 @@ struct Repair {
         sources[source].map { $0.deadline <= now } ?? false
     }
 
-    /// Of a fetch that waits for an answer and not for the budget.
+    /// Whether a fetch is overdue while waiting for an answer rather than for the budget.
     func isStuck(_ fetch: ExchangeName, _ now: Instant) -> Bool {
         fetches[fetch].map { !$0.isWaiting && $0.deadline <= now } ?? false
     }

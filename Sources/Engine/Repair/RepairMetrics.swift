@@ -25,19 +25,25 @@ extension MetricsReport {
     static func repair(_ node: borrowing Node, _ report: inout Report) {
         let repair = node.metrics.repair
         report.counter(
-            "repair_rounds_total", "Comparisons with another owner that this node began.",
+            "repair_rounds_total",
+            "Anti-entropy rounds started by this node; each compares hashes of its data with one "
+                + "other replica.",
             repair.rounds)
         report.counter(
             "repair_exchanges_total",
-            "Exchanges begun by this node to repair partitions that differ from another owner's.",
+            "Anti-entropy repair sessions started by this node to find and transfer the records "
+                + "that differ from another replica.",
             repair.exchanges)
         report.counter(
             "repair_differences_total",
-            "Records that only one of two owners had; a key with two versions counts twice.",
+            "Record versions found on only one of two replicas by anti-entropy sessions that this "
+                + "node started. A key with a different version on each counts twice.",
             repair.differences)
         report.counter(
             "repair_bytes_total",
-            "Bytes used to compare records with other owners and to repair differences, by use.",
+            "Anti-entropy traffic of this node in bytes, by use: compare (hashes sent), sketch "
+                + "(sent to identify differing keys), records_sent and records_received (the data "
+                + "itself).",
             by: "use",
             [
                 ("compare", repair.comparedBytes), ("sketch", repair.sketchedBytes),
@@ -45,7 +51,8 @@ extension MetricsReport {
             ])
         report.counter(
             "repairs_total",
-            "Outdated records replaced: on this node, or on any owner by reads of this node.",
+            "Stale or missing records repaired, by cause: anti-entropy or recovery (copied to "
+                + "this node), read (read repair by this node on any replica).",
             by: "cause",
             [
                 ("anti-entropy", repair.applied), ("recovery", node.metrics.recordsSynced),
@@ -53,26 +60,34 @@ extension MetricsReport {
             ])
         let status = node.repairReport(of: nil)
         report.gauge(
-            "repair_running", "Exchanges of differences with other owners that are under way.",
+            "repair_running",
+            "Anti-entropy repair sessions in progress between this node and other replicas, "
+                + "started by either side.",
             node.repair.underWay)
         report.gauge(
             "repair_dirty_partitions",
-            "Partitions to compare first: damaged, or with a missed write that no hint covers.",
+            "Partitions (key shards) that this node has queued for priority anti-entropy repair, "
+                + "as after corruption, a lost hint or a manual repair request.",
             status.dirty)
         report.gauge(
-            "repair_differing_partitions", "Partitions known to differ from another owner's copy.",
+            "repair_differing_partitions",
+            "Partitions (key shards) on this node that anti-entropy found to differ from another "
+                + "replica and has not yet seen to match.",
             status.differing)
         report.counter(
             "scrubbed_partitions_total",
-            "Partitions read in full to verify checksums, each once per --repair-scrub.",
+            "Partitions (key shards) that this node scrubbed: read in full to verify checksums. "
+                + "Each is scrubbed once per --repair-scrub.",
             repair.scrubbed)
         report.counter(
             "scrub_mismatches_total",
-            "Partitions whose running totals did not match their records, and were corrected.",
+            "Times a scrub (background integrity check) on this node corrected a partition's "
+                + "cached counts or hash because they did not match the stored data.",
             repair.miscounted)
         report.counter(
             "scrub_damaged_records_total",
-            "Records with a wrong checksum, found by a scrub, a read, a copy or a grep.",
+            "Corrupt records (bad checksum) found on this node by a background scrub, a read, "
+                + "replication or a grep.",
             repair.damaged)
         ages(node, &report)
     }
@@ -82,7 +97,9 @@ extension MetricsReport {
         let name = "repair_clean_age_seconds"
         report.header(
             name, "histogram",
-            "Partitions by seconds since all owners last compared equal; 600 s are normal."
+            "Seconds since each partition (key shard) on this node was last seen to match all "
+                + "other replicas; up to about 600 is normal. A current snapshot; those never "
+                + "seen to match count only in +Inf."
         )
         let ages = node.repair.cleanAges(node.ground)
         let sum = ages.compactMap(\.self).reduce(0) { $0 + $1.wholeMilliseconds / 1000 }

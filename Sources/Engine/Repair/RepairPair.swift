@@ -6,10 +6,10 @@ struct RepairPair {
         case resting
         /// The question with this number is out.
         case comparing(UInt64)
-        /// These differed once. They are looked at again when writes in flight have arrived.
+        /// Partitions that differed once, to be compared again when writes in flight have arrived.
         case doubting([Partition])
         case lookingAgain(UInt64, [Partition])
-        /// These differed twice, and wait for their exchange.
+        /// Partitions that differed twice and wait for their exchange.
         case reconciling([Partition])
     }
 

@@ -120,7 +120,7 @@ extension Ground {
         }
     }
 
-    /// The same where nothing is stored, but all that is stamped up to `limit` stays out.
+    /// The reply to a write when nothing is stored but all stamps up to `limit` are refused.
     func refused(_ record: RecordView, behind limit: HybridClock) -> WriteCoordinator.Reply {
         switch superseded(record, by: .limit(limit)) {
         case .superseded: .fenced(limit, isNew: true)

@@ -13,7 +13,7 @@ struct OrdinaryWrite {
     let isOwn: Bool
     /// A SET of a Redis client, which takes a plain reply.
     let isPlain: Bool
-    /// Those that have it, by their place among the owners.
+    /// The owners that have the record, one bit for each position in the owner list.
     private var holders: UInt16 = 0
     /// The client has its answer.
     private(set) var isAnswered = false

@@ -67,7 +67,7 @@ struct Mutation {
     enum Place: Hashable {
         /// What this node's clock says.
         case now
-        /// The same, above this one, which a majority of the owners showed.
+        /// A version from this node's clock, above the one that a majority of the owners showed.
         case above(Version)
         /// Directly above this one, which a majority of the owners showed: the same value, changed.
         case changing(Version)

@@ -34,7 +34,7 @@ struct PendingWrite {
     var isAnswered = false
     /// The version was stamped when the write began, and is not one that stands for an older one.
     var isNew = true
-    /// Of the operation that it belongs to: what owners promised to that one does not stop it (C2).
+    /// The ballot of the write's operation: promises made to it do not block the write (C2).
     var ballot: Version?
     /// Owners that wait for an operation are about to be asked again.
     var asksAgain = false
@@ -62,7 +62,7 @@ extension Dictionary {
 struct PendingWrites {
     private var table: [UInt64: PendingWrite] = [:]
     private(set) var bytes = 0
-    /// Of those that a client waits for.
+    /// Bytes of the writes that a client still waits for.
     private(set) var unansweredBytes = 0
 
     var count: Int { table.count }

@@ -25,7 +25,7 @@ extension Reads {
         read.coordinator.level == .one ? .now : .above(read.coordinator.highest)
     }
 
-    /// The same value under another expiry, directly above the version that was read.
+    /// Rewrites the value with another expiry, directly above the version that was read.
     mutating func expire(
         _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ change: ExpiryChange,
         _ ground: inout Ground

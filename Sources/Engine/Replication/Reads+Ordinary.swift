@@ -24,7 +24,7 @@ extension Reads {
         return true
     }
 
-    /// The same for what came as a request.
+    /// Begins an ordinary read for a decoded request; false if it cannot take that path.
     mutating func begin(
         _ key: Key, _ level: Consistency, _ id: RequestID, until end: Instant,
         _ ground: inout Ground
@@ -79,7 +79,7 @@ extension Reads {
         return true
     }
 
-    /// Of values that are sent together, in bytes.
+    /// Maximum size of a value that is sent in a batch, in bytes.
     static let longestOrdinary = 64 << 10
 
     private func ask(
@@ -163,7 +163,7 @@ extension Reads {
         return true
     }
 
-    /// The same with their values.
+    /// Handles an owner's batch of read replies that carry values.
     mutating func onValues(
         _ body: UnsafeRawBufferPointer, from owner: NodeID, _ ground: inout Ground
     ) -> Bool {

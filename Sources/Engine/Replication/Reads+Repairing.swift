@@ -4,7 +4,8 @@ import GrepvineDistCore
 struct ReadRepair: Hashable {
     let version: Version
     let owner: NodeID
-    /// Of the operation that found it: nobody else may write while the owner keeps its promise.
+    /// The ballot of the operation that found the record: nobody else may write while the owner
+    /// keeps its promise.
     var ballot: Version?
 }
 

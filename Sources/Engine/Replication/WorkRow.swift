@@ -25,7 +25,7 @@ struct WorkRow<Work>: ~Copyable {
     /// Including what is over, but began after something that is not.
     var count: Int { places.count - head }
 
-    /// Of all that is in the row.
+    /// Bytes buffered for all work in the row.
     var bytes: Int { buffer.count }
 
     /// Where the work stands that has waited longest.

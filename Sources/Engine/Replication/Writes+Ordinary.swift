@@ -32,7 +32,7 @@ extension Writes {
         return true
     }
 
-    /// The same for what came as a request.
+    /// Begins an ordinary write for a decoded request; false if it cannot take that path.
     mutating func begin(
         setting key: Key, _ value: [UInt8], _ contentType: ContentType, _ expiration: Expiration,
         _ id: RequestID, until end: Instant, _ ground: inout Ground

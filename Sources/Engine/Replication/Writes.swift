@@ -376,7 +376,7 @@ struct Writes: ~Copyable {
 }
 
 extension Response {
-    /// The same, but if it is a failure something may have been written.
+    /// This response with any failure marked as indefinite: something may have been written.
     var indefinite: Response {
         guard case .failure(var failure) = self else { return self }
         failure.isDefinite = false

@@ -31,7 +31,7 @@ struct KeyOrder {
     /// Lines with a request under way, by a hash of connection and key. Two keys with one hash
     /// would wait for one another, which does no harm.
     private var busy = LineSet()
-    /// Those of them in which something has waited.
+    /// The busy lines in which a request has had to wait.
     private var lines: [UInt64: Line] = [:]
     /// Lines whose next request may begin.
     private var ready: [UInt64] = []

@@ -71,8 +71,8 @@ extension Node {
         }
     }
 
-    /// The same among other nodes, which may take part in operations on the key: the record goes
-    /// through the door that all owners have.
+    /// Writes a key's only replica in a cluster of several nodes. Others may take part in
+    /// operations on the key, so the record passes the checks that every owner makes.
     private mutating func writeOnlyCopy(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
         value: UnsafeRawBufferPointer, expiry: WallTime?

@@ -25,7 +25,7 @@ extension Node {
         return ground.isOwner(of: hash.partition) ? 0 : max(reads.usualValue, Self.leastForeign)
     }
 
-    /// The same of a key that was not looked up yet.
+    /// Estimated bytes that a read will return, for a key that has not been hashed yet.
     package func expectedBytes(_ key: UnsafeRawBufferPointer) -> Int {
         expectedBytes(key, ground.store.hash(of: key, partition: Slot(of: key.bytes).partition))
     }

@@ -25,7 +25,7 @@ package struct PlainReplies: ~Copyable {
 
     package var isEmpty: Bool { replies.isEmpty }
 
-    /// Of all values.
+    /// Total size of the values, in bytes.
     var bytes: Int { values.count }
 
     mutating func append(_ kind: Kind, to id: RequestID) {
@@ -42,7 +42,7 @@ package struct PlainReplies: ~Copyable {
         UnsafeRawBufferPointer(rebasing: values.readable[start..<start + count])
     }
 
-    /// The same for who must keep it.
+    /// A plain reply copied into a `Response`, for callers that must keep it.
     package func response(_ kind: Kind) -> Response {
         switch kind {
         case .ok: .written(WriteReceipt(version: .zero, acks: 0, owners: 0))

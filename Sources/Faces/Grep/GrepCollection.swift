@@ -85,6 +85,6 @@ final class GrepCollection {
         return hit.lines.reduce(perLine) { $0 + $1.text.count + perLine }
     }
 
-    /// Of each line: the key comes with it.
+    /// Extra bytes counted for each line, which carries the key with it.
     private static func overhead(of hit: DocumentHit) -> Int { hit.key.bytes.count + 64 }
 }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 extension GrepAsk {
-    /// Of the query of a GET, or of the JSON object in a POST.
+    /// Parses the query string of a GET, or the JSON object in a POST.
     init(_ request: HTTPRequest, _ body: UnsafeRawBufferPointer) throws(HTTPProblem) {
         if request.method == "POST" {
             let members = try Self.members(request, body)

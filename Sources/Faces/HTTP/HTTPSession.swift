@@ -12,7 +12,7 @@ package struct HTTPSession {
     private var hasContinued = false
     /// What is being answered and not at once.
     private var grep: HTTPGrep?
-    /// Of the latest request that the node was asked for.
+    /// The number of the latest request passed to the node.
     private var lastNumber: UInt64 = 0
 
     /// Bytes of a request's body.

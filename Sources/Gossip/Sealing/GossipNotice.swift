@@ -6,14 +6,14 @@ package struct GossipNotice: Hashable, Sendable {
     package enum Reason: UInt8, CaseIterable, Sendable {
         /// The sender of the notice takes sealed datagrams only.
         case wantsSealed = 1
-        /// It has no keys.
+        /// The sender of the notice has no keys.
         case hasNoKeys = 2
-        /// It does not hold the key that the datagram names.
+        /// The sender of the notice does not hold the key that the datagram names.
         case unknownKey = 3
         case otherCluster = 4
     }
 
-    /// Of the sender.
+    /// The name of the sender's cluster.
     package let cluster: String
     package let reason: Reason
 

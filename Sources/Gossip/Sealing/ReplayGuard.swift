@@ -10,7 +10,7 @@ package struct ReplayWindow: Hashable, Sendable {
         case fresh
         /// Heard before, or too old to know.
         case replayed
-        /// Of an earlier life than one that was heard.
+        /// The datagram is from an earlier life of its sender than one already heard.
         case earlierLife
     }
 

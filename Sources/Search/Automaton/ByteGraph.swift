@@ -19,8 +19,8 @@ struct ByteGraph: Sendable {
     private(set) var other: UInt16 = 0
     private(set) var lineEnd: UInt16 = 0
     private(set) var broken: UInt16 = 0
-    /// The same behind the first bytes of what may still become a scalar, by the row that these
-    /// lead `broken` to: done only when they turn out to be broken as well.
+    /// Rows for broken bytes after an incomplete scalar, keyed by the row that its first bytes lead
+    /// `broken` to: done only when the scalar turns out to be broken as well.
     private(set) var brokenInside: [UInt16: UInt16] = [:]
 
     init(_ sets: [ScalarSet], withWords: Bool) throws(PatternError) {

@@ -19,7 +19,7 @@ package struct GlobPattern: Sendable {
 
     /// A key that matches is kept out.
     package let isExcluding: Bool
-    /// It ended with a slash: only folders match.
+    /// The glob ended with a slash: only folders match.
     private let onlyFolders: Bool
     /// Each way to read its alternatives.
     private let branches: [[Token]]

@@ -7,7 +7,7 @@ struct Gram: Hashable, Sendable {
     /// No text has it: its postings name the units that are not indexed, and so are always
     /// candidates.
     static let opaque = Gram(bits: 0x0a0a0a)
-    /// The same for units of which only grams of ASCII are indexed.
+    /// A marker gram whose postings name the units in which only ASCII grams are indexed.
     static let opaqueBeyondASCII = Gram(bits: 0x0a0a8a)
 
     var isASCII: Bool { bits & 0x80_8080 == 0 }

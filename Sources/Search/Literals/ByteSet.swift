@@ -3,7 +3,7 @@
 struct ByteSet: Hashable, Sendable {
     private(set) var low: UInt8
     private(set) var width: UInt8
-    /// The same again when one range is enough.
+    /// Start of the second range, which repeats the first when one is enough.
     private(set) var otherLow: UInt8
     private(set) var otherWidth: UInt8
 

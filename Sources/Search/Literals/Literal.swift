@@ -10,7 +10,7 @@ struct Literal: Hashable, Sendable {
         Literal(bytes: left.bytes + right.bytes, masks: left.masks + right.masks)
     }
 
-    /// The same as sets of bytes.
+    /// The literal as one set of bytes per position.
     var window: [ByteSet] {
         zip(bytes, masks).map { byte, mask in
             mask == 0 ? ByteSet(byte) : ByteSet(byte).union(ByteSet(byte & ~mask))

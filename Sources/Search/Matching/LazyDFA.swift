@@ -83,7 +83,7 @@ struct LazyDFA: Sendable {
         unsafe firstMatch(in: bytes, from: start, state: lineStart, to: end, &pace)
     }
 
-    /// The same from the middle of a line, in the state that its beginning led to.
+    /// Finds the first match from the middle of a line, in the state that its beginning led to.
     mutating func firstMatch(
         in bytes: UnsafeRawBufferPointer, from start: Int, state: UInt32, to end: Int,
         _ pace: inout Pace

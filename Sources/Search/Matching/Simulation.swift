@@ -3,7 +3,7 @@
 struct Simulation: Sendable {
     private let sets: PositionSets
     private var steps: PositionSteps
-    /// The same in one word, when that is enough.
+    /// A simulation in one machine word, when all positions fit into it.
     private let narrow: NarrowSimulation?
     private var current: [UInt64]
     private var following: [UInt64]

@@ -9,7 +9,7 @@ indirect enum Syntax: Hashable, Sendable {
     case alternation([Syntax])
     case repetition(Syntax, least: Int, most: Int?, isLazy: Bool)
 
-    /// It may match without consuming anything.
+    /// The pattern may match without consuming anything.
     var isNullable: Bool {
         switch self {
         case .empty, .look: true

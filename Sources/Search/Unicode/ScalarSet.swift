@@ -120,7 +120,7 @@ struct ScalarSet: Hashable, Sendable {
         return ScalarSet(ascending: shared)
     }
 
-    /// The same for a set of many more ranges, which are looked up.
+    /// The intersection with a set of many more ranges, which are looked up instead of walked.
     private func clipped(by other: ScalarSet) -> ScalarSet {
         ScalarSet(
             ascending: ranges.flatMap { range in

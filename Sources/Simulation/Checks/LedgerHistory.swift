@@ -36,7 +36,8 @@ package struct LedgerHistory {
         return transfers.count - 1
     }
 
-    /// It has taken effect, or has not and never will. What nobody knows may do either.
+    /// Records that a transfer has taken effect, or has not and never will. An indefinite transfer
+    /// may go either way.
     package mutating func endTransfer(_ number: Int, hasHappened: Bool) {
         moment += 1
         if hasHappened {
@@ -158,7 +159,7 @@ package struct LeaseHistory {
         return holdings.count - 1
     }
 
-    /// Its holder is about to give it back.
+    /// Records that the holder is about to release the lease.
     package mutating func release(_ number: Int, at time: Int64) {
         holdings[number].released = time
     }

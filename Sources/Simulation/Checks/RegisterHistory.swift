@@ -45,7 +45,7 @@ package struct RegisterHistory {
         calls[call]?.ended = moment
     }
 
-    /// It had no effect and never will.
+    /// Forgets a call that had no effect and never will.
     package mutating func forget(_ call: Int) { calls[call] = nil }
 
     /// The first call that no order explains; nil when one explains all.

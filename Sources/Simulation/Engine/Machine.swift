@@ -8,7 +8,7 @@ import GrepvineTransport
 final class Machine {
     let index: Int
     var configuration: NodeConfiguration
-    /// Of a node without a disk: the same after every start (S1).
+    /// The id of a node without a disk: the same after every start (S1).
     let id: NodeID
     let hasDisk: Bool
     var disk: PersistentState?

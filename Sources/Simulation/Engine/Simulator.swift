@@ -16,7 +16,7 @@ final class Simulator {
     var dice: SeededGenerator
     var trace: Trace
     var lastSession: UInt64 = 1 << 32
-    /// Of the index threads of all machines: large, and no more than room to work in.
+    /// Scratch space for indexing, shared by all machines because it is large.
     lazy var indexWorkspace = IndexWorkspace()
     var steps = 0
 
@@ -30,7 +30,7 @@ final class Simulator {
     var calls: [Call] = []
     var areClientsOn = false
     var greps = 0
-    /// Those that named what is certain and were whole.
+    /// Greps that named versions known to be written and returned complete results.
     var wholeReads = 0
     var retries = 0
     var workload: Workload

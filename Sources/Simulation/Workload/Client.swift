@@ -86,7 +86,7 @@ struct Workload {
         return plain(next(for: key, at: wall, &dice))
     }
 
-    /// Of every other key the values are judged: there nothing expires, and nothing is at ONE.
+    /// Restricts operations on every second key, whose values are checked: no expiry, no level ONE.
     private func plain(_ operation: HistoryChecker.Operation) -> HistoryChecker.Operation {
         let key = operation.key
         guard plan.evictingMemory == nil, (key.bytes.last ?? 0) % 2 == 0 else { return operation }

@@ -285,7 +285,7 @@ extension Simulator {
 }
 
 extension Request {
-    /// The same write under the version of an earlier attempt; nil for what is none.
+    /// This write with the version of an earlier attempt; nil unless it is a set or a delete.
     fileprivate func retried(_ version: Version) -> Request? {
         switch self {
         case .set(let key, let value, let type, let expiration, let level, _):

@@ -10,7 +10,7 @@ package struct RESPArguments: RandomAccessCollection {
     private let start: UnsafeRawPointer
     private let places: UnsafeBufferPointer<RESPPlace>
 
-    /// Of a command that begins at `start`.
+    /// The arguments of a command that begins at `start`.
     package init(of start: UnsafeRawPointer, _ places: UnsafeBufferPointer<RESPPlace>) {
         self.start = start
         self.places = places

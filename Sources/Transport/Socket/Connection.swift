@@ -52,7 +52,7 @@ package final class Connection {
     package let outputLimit: Int
     @exclusivity(unchecked) package private(set) var bytesReceived: UInt64 = 0
     @exclusivity(unchecked) package private(set) var bytesSent: UInt64 = 0
-    /// It was given up because the peer did not confirm what it was sent.
+    /// The connection was given up because the peer did not confirm what it was sent.
     package private(set) var wasSilent = false
     /// The last `fill` took all that there was room for: more may be waiting.
     @exclusivity(unchecked) package private(set) var mayHoldMore = false

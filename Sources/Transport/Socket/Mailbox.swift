@@ -37,7 +37,7 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
         lock.unlock()
     }
 
-    /// It was closed.
+    /// The mailbox was closed.
     package var isOver: Bool {
         lock.lock()
         defer { lock.unlock() }

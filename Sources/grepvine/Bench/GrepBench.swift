@@ -25,7 +25,7 @@ struct GrepBench {
         var lines = 0
         var documents = 0
         var latency = LatencyHistogram()
-        /// Of the searches alone, on the node that took longest.
+        /// Latency of the searches alone, on the node that took longest.
         var search = LatencyHistogram()
         var summary = GrepSummary()
     }

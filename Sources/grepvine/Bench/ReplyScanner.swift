@@ -18,7 +18,7 @@ struct ReplyScanner {
 
     /// What a good reply begins with.
     private let head: [UInt8]
-    /// Its length in all.
+    /// The total length of a good reply.
     private let length: Int
     /// Where the value lies in a good reply; nil when there is none to check.
     let valueOffset: Int?

@@ -79,7 +79,7 @@ struct ServerBench {
                 + "\(BenchReport.grouped(Int(round.elapsed / 1_000_000))) ms")
     }
 
-    /// The same random keys for every server.
+    /// Measures one operation on every server, using the same random keys for each.
     private func measure(
         _ operation: BenchOperation, _ pipeline: Int, _ targets: [Target]
     ) throws -> [ServerResult] {

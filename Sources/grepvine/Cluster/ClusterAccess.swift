@@ -16,7 +16,7 @@ struct ClusterAccess: Sendable {
         }
     }
 
-    /// The same cluster, but everything goes to its first node.
+    /// Access to the same cluster with every request proxied through its first seed.
     var proxied: ClusterAccess {
         var copy = self
         if let first = configuration.seeds.first { copy.configuration.routing = .proxy(first) }

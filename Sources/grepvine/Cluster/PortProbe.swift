@@ -12,7 +12,7 @@ enum PortProbe {
         /// Somebody takes connections and says nothing that is known.
         case silent
 
-        /// Of what somebody answers to a `PING`.
+        /// Classifies a port by its answer to a `PING`.
         init(answer: [UInt8]) {
             if answer.starts(with: "HTTP/".utf8) {
                 self = .http

@@ -121,7 +121,7 @@ struct ArgumentParser {
 }
 
 extension Word {
-    /// Of `--flag` and `--flag=value`.
+    /// The word split into flag and value, for `--flag` and `--flag=value`.
     var flagAndValue: (flag: String, value: Word?) {
         let place = bytes.firstIndex(of: UInt8(ascii: "=")) ?? bytes.count
         let flag = String(decoding: bytes[..<place].dropFirst(2), as: UTF8.self)

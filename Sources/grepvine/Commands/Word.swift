@@ -9,7 +9,7 @@ struct Word: Hashable, Sendable {
 
     init(_ text: some StringProtocol) { bytes = Array(text.utf8) }
 
-    /// Of C's, which ends with a NUL byte.
+    /// Copies a NUL-terminated C string.
     init(pointer: UnsafePointer<CChar>) {
         bytes = Array(UnsafeRawBufferPointer(start: pointer, count: strlen(pointer)))
     }

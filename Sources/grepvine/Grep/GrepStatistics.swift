@@ -7,7 +7,7 @@ struct GrepStatistics: Hashable, Sendable {
     private(set) var matches = 0
     private(set) var printed = 0
 
-    /// Of a document that comes in pieces only the first one counts as a document.
+    /// Counts a hit. A document that arrives in several parts is counted once, with the first.
     mutating func add(_ hit: DocumentHit, isFirst: Bool, printed bytes: Int) {
         if isFirst { documents += 1 }
         matchingLines += hit.matchingLines

@@ -33,7 +33,7 @@ struct GrepStyle: Hashable, Sendable {
     var hasContext = false
     /// Lines of more bytes are left out.
     var maxColumns: Int?
-    /// Their beginning is shown all the same.
+    /// Lines longer than `maxColumns` still have their beginning shown.
     var previewsLongLines = false
     /// A NUL byte instead of what follows a key.
     var endsKeysWithNUL = false

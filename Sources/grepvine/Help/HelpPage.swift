@@ -19,7 +19,7 @@ enum HelpPage {
         """
     }
 
-    /// Of commands that begin with the same word.
+    /// The help page for commands that begin with the same word.
     static func group(_ commands: [Command]) -> String {
         "Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]\n\n" + list(commands) + "\n"
     }
@@ -96,7 +96,7 @@ enum HelpPage {
 }
 
 extension Setting {
-    /// Its default and its variable, in words.
+    /// The setting's default and environment variable, in words.
     var notes: [String] {
         var notes: [String] = []
         if case .text(let text) = fallback, !text.isEmpty { notes.append("default: \(text)") }

@@ -28,7 +28,7 @@ struct Setting: Sendable {
         case addsUp
         /// As in ripgrep, whose users change their mind behind the flags of an alias.
         case lastCounts
-        /// The same for the settings of nodes, which wrappers begin and people end; it is said.
+        /// The last value counts, with a notice: for node settings, where people override wrappers.
         case lastCountsAloud
         case refused
     }

@@ -125,7 +125,7 @@ indirect enum SettingKind: Hashable, Sendable {
         return Word(text.lowercased())
     }
 
-    /// Of a list what one of its values is.
+    /// The kind of a single value: for a list, that of its elements.
     private var unit: SettingKind {
         switch self {
         case .list(let kind), .repeated(let kind): kind

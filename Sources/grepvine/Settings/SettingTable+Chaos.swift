@@ -9,8 +9,8 @@ extension Setting {
         Setting(
             key: "enableChaos", .toggle, to: \.node.allowsChaos, .node,
             for: ["serve", "dev", "config show"],
-            "For tests: let `grepvine chaos` lose, delay and cut off what this node exchanges with"
-                + " its peers. Whoever reaches the port may tell it so."),
+            "For tests: allow `grepvine chaos` to drop, delay and block this node's internode "
+                + "traffic. Anyone who can reach the port can then do so."),
         Setting(
             flag: "peer", .text("NAME|all"), default: .text("all"), .general,
             for: ["chaos set", "chaos partition"], "Peer whose traffic to disturb."),
@@ -23,20 +23,22 @@ extension Setting {
             "Disturb what comes from the peer, what goes to it, or both."),
         Setting(
             flag: "drop", .chance, default: .text("0%"), .general, for: ["chaos set"],
-            "Share of datagrams and frames to drop."),
+            "Share of internode messages (UDP and TCP) to drop."),
         Setting(
             flag: "duplicate", .chance, default: .text("0%"), .general, for: ["chaos set"],
-            "Share of datagrams and frames to deliver twice."),
+            "Share of internode messages (UDP and TCP) to deliver twice."),
         Setting(
             flag: "delay", .duration(.zero...Faults.longestDelay), default: .text("0ms"),
-            .general, for: ["chaos set"], "Delay of every datagram and frame."),
+            .general, for: ["chaos set"],
+            "Delay added to every internode message (UDP and TCP)."),
         Setting(
             flag: "jitter", .duration(.zero...Faults.longestDelay), default: .text("0ms"),
             .general, for: ["chaos set"],
-            "How much the delay varies, both ways. Frames keep their order, datagrams do not."),
+            "Random variation of --delay, up or down. TCP messages keep their order; UDP packets "
+                + "may not."),
         Setting(
             flag: "for", .duration(.milliseconds(1)...ChaosRequest.longestTime), .general,
             for: ["chaos set", "chaos partition"],
-            "End by itself after this time. Default: when it is healed."),
+            "Remove the fault after this time. Default: keep it until `grepvine chaos heal`."),
     ]
 }

@@ -9,74 +9,80 @@ extension Setting {
         paced(
             "gossip.probeInterval", .duration(.milliseconds(20)...(.seconds(60))),
             \.node.gossip.probeInterval,
-            "One member is probed in each. Shorter finds crashes sooner and sends more."),
+            "Interval between failure detection probes, each of one node. Shorter detects crashes "
+                + "sooner but adds traffic."),
         paced(
             "gossip.probeTimeout", .duration(.milliseconds(5)...(.seconds(30))),
             \.node.gossip.probeTimeout,
-            "Wait for a direct answer before others are asked to try; at most half of the "
-                + "interval. Shorter asks others more often."),
+            "Time to wait for a probe's reply before asking other nodes to probe the target. At "
+                + "most half of --gossip-probe-interval."),
         paced(
             "gossip.indirectProbes", .integer(0...10), \.node.gossip.indirectProbes,
-            "Members that are asked to try. More survives worse networks and sends more when "
-                + "somebody is silent."),
+            "Number of nodes asked to probe a node that missed a direct probe. More tolerates "
+                + "worse networks but adds traffic."),
         paced(
             "gossip.healthLimit", .integer(1...32), \.node.gossip.localHealthLimit,
-            "A node in trouble stretches interval and timeout up to so many times. Higher blames "
-                + "others less and finds crashes later while in trouble; 1 switches it off."),
+            "Maximum factor by which a node that is itself slow lengthens its probe interval and "
+                + "timeout. Higher means fewer false alarms but later detection; 1 disables it."),
         paced(
             "gossip.suspicionMultiplier", .integer(1...50), \.node.gossip.suspicionMultiplier,
-            "Shortest suspicion, in probe intervals times the decimal logarithm of the members. "
-                + "Higher gives slow nodes more time and knows of crashes later."),
+            "Minimum time before a suspect node is declared dead, in probe intervals times log10 "
+                + "of the cluster size. Higher tolerates slow nodes but detects crashes later."),
         paced(
             "gossip.suspicionStretch", .integer(1...20), \.node.gossip.suspicionStretch,
-            "Longest suspicion, as a multiple of the shortest: how patient one lone accuser is."),
+            "Maximum time before a suspect node is declared dead, as a multiple of the minimum. "
+                + "Applies when no other node confirms the suspicion."),
         paced(
             "gossip.confirmations", .integer(0...4), \.node.gossip.confirmations,
-            "Accusers beyond the first that make a suspicion as short as it gets. Fewer is "
-                + "quicker, more is surer."),
+            "Number of additional nodes that must suspect a node for it to be declared dead in "
+                + "the minimum time. Fewer is faster; more avoids false alarms."),
         paced(
             "gossip.interval", .duration(.milliseconds(10)...(.seconds(10))),
             \.node.gossip.gossipInterval,
-            "Pause between rounds of gossip while there is news. Shorter spreads it sooner."),
+            "Interval between gossip rounds while there are membership updates to spread."),
         paced(
             "gossip.peers", .integer(1...20), \.node.gossip.gossipPeers,
-            "Members that hear a round. More spreads news sooner and sends it more often."),
+            "Number of nodes contacted in each gossip round (fan-out). More spreads updates "
+                + "sooner but adds traffic."),
         paced(
             "gossip.retransmits", .integer(1...20), \.node.gossip.retransmitMultiplier,
-            "How often a node sends one piece of news, times the digits of the members. More "
-                + "survives more loss and costs bytes."),
+            "Times a node sends each membership update, multiplied by the number of digits in the "
+                + "cluster size. More tolerates packet loss but adds traffic."),
         paced(
             "gossip.packetSize", .bytes(576...2000), \.node.gossip.packetLimit,
-            "Largest datagram. Larger carries more news and may be fragmented on the way."),
+            "Maximum size of a gossip UDP packet. Larger packets carry more updates but may be "
+                + "fragmented."),
         paced(
             "gossip.seedRetry", .duration(.milliseconds(50)...(.seconds(3600))),
             \.node.gossip.seedRetryMaximum,
-            "Longest pause between calls to a seed while no other node is known."),
+            "Maximum interval between attempts to contact a seed while no other node is known."),
         paced(
             "gossip.seedRecall", .duration(.milliseconds(50)...(.seconds(3600))),
             \.node.gossip.seedRetryConnected,
-            "The same once others are known: how soon islands that name each other merge."),
+            "Maximum interval between attempts to contact a seed once other nodes are known. Sets "
+                + "how soon separate groups of nodes find each other."),
         paced(
             "gossip.resolveRetry", .duration(.milliseconds(100)...(.seconds(3600))),
             \.node.gossip.resolveIsolated,
-            "Pause between look-ups of the seeds' names while no other node is known."),
+            "Interval between DNS lookups of the seeds while no other node is known."),
         paced(
             "gossip.resolveInterval", .duration(.milliseconds(100)...(.seconds(86_400))),
             \.node.gossip.resolveConnected,
-            "The same once others are known: how soon new addresses behind a name count."),
+            "Interval between DNS lookups of the seeds once other nodes are known."),
         paced(
             "gossip.deadProbe", .duration(.milliseconds(100)...(.seconds(3600))),
             \.node.gossip.deadProbeMaximum,
-            "Longest pause between probes of a dead member of the topology, which never stop: how "
-                + "soon a partition heals after its links return."),
+            "Maximum interval between probes of a dead cluster member, which never stop. Sets how "
+                + "soon nodes reconnect after a network partition."),
         paced(
             "gossip.forgetAfter", .duration(.seconds(60)...(.seconds(30 * 86_400))),
             \.node.gossip.forgetAfter,
-            "Memory of dead and departed nodes that are not in the topology. Longer keeps old "
-                + "news of them from coming back as new."),
+            "How long to remember dead or departed nodes that are not in the topology (replica "
+                + "placement), so that stale gossip does not restore their entries."),
         paced(
             "gossip.maximumMembers", .integer(3...16_384), \.node.gossip.maximumMembers,
-            "Nodes that are remembered in all; further ones are refused."),
+            "Maximum number of nodes, alive or not, in the membership list; further ones are "
+                + "rejected."),
     ]
 
     private static func paced<Value: Settable>(

@@ -31,14 +31,15 @@ extension Setting {
             "End the page before the document whose hits would make the answer larger than this."),
         matching(
             "max-bytes", .bytes(1...(1 << 50)),
-            "Bytes that each node may look at. What it had no bytes left for is named as missing."),
+            "Maximum bytes that each node may scan; beyond it the result is marked incomplete."),
         matching(
             "cursor", .text("CURSOR"),
-            "Go on behind the page that ended with this; all but limits must be the same."),
+            "Continue from the cursor printed with the previous page. The query must be the same, "
+                + "except for limits."),
         matching(
             "at-least", .repeated(.raw("KEY=VERSION")),
-            "Search only owners that have got this version of the key, or a newer one. May be "
-                + "given several times."),
+            "Search only replicas that have this version of the key or a newer one. May be given "
+                + "several times."),
     ]
 
     private static let choosing: [Setting] = [
@@ -67,7 +68,8 @@ extension Setting {
             "text", short: "a", .toggle, "Documents with NUL bytes are text like all others."),
         matching(
             "binary", .toggle,
-            "Search on behind a NUL byte and report that there is a match. Default: stop there."),
+            "Keep searching after a NUL byte and report whether there is a match. Default: stop "
+                + "there."),
         matching(
             "max-depth", isRipgreps: true, .integer(0...10_000),
             "With --files: levels of directories to go down."),
@@ -103,23 +105,29 @@ extension Setting {
         output("quiet", short: "q", .toggle, "Show nothing; stop at the first hit."),
         output("after-context", short: "A", .integer(0...100_000), "Lines to show after a hit."),
         output("before-context", short: "B", .integer(0...100_000), "Lines to show before a hit."),
-        output("context", short: "C", .integer(0...100_000), "Both -A and -B."),
+        output(
+            "context", short: "C", .integer(0...100_000),
+            "Lines to show before and after a hit."),
         output(
             "context-separator", .raw("TEXT"),
-            "What stands between groups of lines; --no-context-separator for nothing. Default: "
-                + "--."),
-        output("no-context-separator", .toggle, "Nothing stands between groups of lines."),
+            "Separator between groups of lines; --no-context-separator for none. Default: --."),
         output(
-            "field-match-separator", .raw("TEXT"), "What follows each field of a hit. Default: :."),
+            "no-context-separator", .toggle,
+            "Print no separator between groups of lines."),
+        output(
+            "field-match-separator", .raw("TEXT"),
+            "Separator after each field of a matching line. Default: :."),
         output(
             "field-context-separator", .raw("TEXT"),
-            "What follows each field of context. Default: -."),
+            "Separator after each field of a context line. Default: -."),
         output(
             "max-columns", short: "M", .integer(0...Int.max),
             "Leave out lines that are longer than this many bytes."),
         output("max-columns-preview", .toggle, "Show the beginning of lines that are too long."),
         output("trim", .toggle, "Leave out white space at the start of lines."),
-        output("sort", .choice(["path", "none"]), "Hits are in the order of keys either way."),
+        output(
+            "sort", .choice(["path", "none"]),
+            "Accepted for compatibility with ripgrep; hits are always sorted by key."),
         output("stats", .toggle, "Say in the end how much was searched and found."),
         output("json", .toggle, "JSON Lines in ripgrep's schema."),
         output(

@@ -8,32 +8,36 @@ extension Setting {
         Setting(
             key: "hints.memory", .bytes(0...(1 << 40)), to: \.node.hints.memory, .limits,
             for: nodes,
-            "Memory for writes that an owner missed (hints). Without room, the owner finds them by "
-                + "comparing later."),
+            "Memory limit for hinted handoff (writes kept for unavailable replicas). Writes that "
+                + "do not fit are left to anti-entropy repair."),
         Setting(
             key: "hints.memoryPerNode", .bytes(0...(1 << 40)), to: \.node.hints.memoryPerNode,
             .limits,
-            for: nodes, "Memory for the hints of one owner."),
+            for: nodes,
+            "Memory limit for the hints (missed writes) kept for any one replica."),
         Setting(
             key: "hints.age", .duration(.seconds(1)...(.seconds(30 * 86_400))),
             to: \.node.hints.age, .limits, for: nodes,
-            "How long to keep a hint that its owner does not take."),
+            "How long to keep an undelivered hint (a write that a replica missed) before leaving "
+                + "it to anti-entropy repair."),
         Setting(
             key: "repair.interval", .duration(.milliseconds(100)...(.seconds(600))),
             to: \.node.repair.interval, .cluster, for: nodes,
-            "Shortest pause between two comparisons with another owner. While nothing differs it "
-                + "doubles up to ten minutes."),
+            "Minimum interval between anti-entropy comparisons with each other replica. While "
+                + "nothing differs it doubles, up to ten minutes."),
         Setting(
             key: "repair.bandwidth", .bytes((64 << 10)...(1 << 34)), to: \.node.repair.bandwidth,
-            .limits, for: nodes, "Bytes of records that repair takes in per second."),
+            .limits, for: nodes,
+            "Maximum bytes per second that this node fetches for anti-entropy repair."),
         Setting(
             key: "repair.purge", .duration(.milliseconds(100)...(.seconds(86_400))),
             to: \.node.repair.purge, .cluster, for: nodes,
-            "How often to purge the tombstones that every owner holds. While an owner is away, its "
-                + "partitions keep theirs."),
+            "How often to purge tombstones (deletion markers) that all replicas have. Purging "
+                + "waits for unavailable replicas unless tombstones take too much memory."),
         Setting(
             key: "repair.scrub", .duration(.seconds(60)...(.seconds(30 * 86_400))),
             to: \.node.repair.scrub, .storage, for: nodes,
-            "Time in which a node reads every stored byte once, to find damage."),
+            "Period over which the node verifies the checksums of all its data once, to detect "
+                + "corruption."),
     ]
 }

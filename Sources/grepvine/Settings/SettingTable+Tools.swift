@@ -18,11 +18,14 @@ extension Setting {
             "Measure servers that speak the Redis protocol, at these addresses."),
         measured(
             "mode", .choice(["proxy", "direct", "both"]), default: "both",
-            "Measure a cluster: proxy asks one node whoever owns the key, direct asks the owner."),
-        measured("test", .list(.choice(["get", "set"])), default: "get,set", "What to measure."),
+            "How requests are routed: proxy sends all through one node, direct sends each to the "
+                + "key's replicas."),
+        measured(
+            "test", .list(.choice(["get", "set"])), default: "get,set",
+            "Commands to run in the benchmark."),
         measured(
             "clients", .integer(1...10_000), default: "50",
-            "Connections; calls at once on a cluster."),
+            "Number of concurrent requests, or of connections with --resp."),
         measured(
             "pipeline", .list(.integer(1...1024)), default: "1",
             "With --resp: commands in flight on each connection; several values are measured in "
@@ -30,11 +33,14 @@ extension Setting {
         ),
         measured(
             "keys", .integer(1...100_000_000), default: "1000000",
-            "Keys, drawn uniformly; loaded first."),
+            "Number of keys, loaded first and then picked uniformly at random."),
         measured("size", .integer(1...(1 << 20)), default: "64", "Bytes in each value."),
         measured(
-            "seconds", .integer(1...3600), default: "2", "Length of one round."),
-        measured("rounds", .integer(1...100), default: "5", "The median round is reported."),
+            "seconds", .integer(1...3600), default: "2",
+            "Duration of one benchmark round, in seconds."),
+        measured(
+            "rounds", .integer(1...100), default: "5",
+            "Number of benchmark rounds; the median is reported."),
         measured(
             "rate", .integer(1...100_000_000),
             "With --resp: offer this many operations a second, whatever the server does, and "
@@ -47,8 +53,12 @@ extension Setting {
             "grep", .repeated(.text("PATTERN")),
             "Measure greps of what the cluster holds instead, one after the other; several "
                 + "patterns are measured in turn."),
-        measured("seed", .integer(0...Int.max), default: "1", "Of the random keys."),
-        measured("skip-load", .toggle, "The keys are there already."),
+        measured(
+            "seed", .integer(0...Int.max), default: "1",
+            "Seed for the random choice of keys."),
+        measured(
+            "skip-load", .toggle,
+            "Skip loading the keys, because they already exist."),
     ]
 
     private static func measured(

@@ -15,20 +15,20 @@ extension Setting {
     private static let serve: [Setting] = [
         Setting(
             key: "name", .name, to: \.node.name, default: .hostAndPort, .node, for: serving,
-            "What people and logs call the node; unique in its cluster. Default: the host's name "
-                + "and the port."),
+            "Name of this node in logs and command output; must be unique in the cluster. "
+                + "Default: host name and port."),
         Setting(
             key: "listen", .host, to: \.listenHost, .node, for: nodes,
             "Address to listen on, for every port."),
         Setting(
             key: "port", .port, to: \.port, .node, for: nodes,
-            "RPC on TCP and gossip on UDP."),
+            "Port for other nodes, the command line and Swift clients: RPC on TCP, gossip on UDP."),
         Setting(
             key: "resp.port", .optionalPort, to: \.respPort, .node, for: nodes,
-            "Redis protocol; 0 for none."),
+            "Port for Redis clients; 0 disables it."),
         Setting(
             key: "http.port", .optionalPort, to: \.httpPort, .node, for: nodes,
-            "HTTP: health, metrics, grep; 0 for none."),
+            "HTTP port for health checks, metrics and grep; 0 disables it."),
         Setting(
             key: "advertise", .host, to: \.advertisedHost, default: .same(as: "listen"), .node,
             for: serving,
@@ -37,116 +37,127 @@ extension Setting {
             key: "resp.mode", .choice(of: NodeConfiguration.RESPMode.self), to: \.node.respMode,
             .node,
             for: nodes,
-            "proxy: any node serves any key. cluster: a node that does not own the key answers "
-                + "MOVED."),
+            "How Redis clients are routed. proxy: any node serves any key. cluster: a node that "
+                + "is not a replica of the key answers MOVED."),
         Setting(
             key: "cores", .integer(1...64), default: .text("1"), .node, for: serving,
-            "Nodes in this process, each on a core of its own."),
+            "Number of CPU cores to use; the process runs one cluster node per core."),
         Setting(
             key: "zone", .text("NAME"), to: \.node.zone, .node, for: serving,
-            "Failure zone: replicas go to different zones while there are enough."),
+            "Rack or availability zone of this node. Replicas of a key go to different zones "
+                + "where possible."),
         Setting(
             key: "host.label", .text("NAME"), to: \.node.host, default: .hostName, .node,
             for: serving,
-            "Nodes with one label share a machine, and no two replicas do while another is free."),
+            "Name of the machine that this node runs on. Replicas of a key go to different "
+                + "machines where possible."),
         Setting(
             key: "compression", .choice(of: NodeConfiguration.Compression.self),
             to: \.node.compression, .node,
             for: nodes,
-            "Which peers are sent bodies above a kilobyte as zlib data: none, those of another "
-                + "zone, or all. Costs processor time, worth it where the network is slow or paid."
+            "Which nodes are sent messages above 1 KB compressed with zlib: none, those in other "
+                + "zones, or all. Costs CPU time and saves bandwidth."
         ),
         Setting(
             key: "cluster", .name, to: \.node.cluster, .cluster, for: nodes,
-            "Nodes of another cluster name are refused."),
+            "Name of the cluster; nodes with a different cluster name are rejected."),
         Setting(
             key: "seeds", .list(.node), to: \.node.seeds, .cluster, for: serving,
-            "Nodes to join. None: form a cluster of one at once."),
+            "Addresses of nodes to contact to join the cluster. Without seeds, the node forms a "
+                + "single-node cluster at once."),
         Setting(
             key: "expect", .integer(1...1000), to: \.node.expected, .cluster, for: serving,
             "Form a new cluster once this many nodes see one another. Without it a node with "
                 + "seeds only joins."),
         Setting(
             key: "replace", .text("MEMBER"), to: \.node.replaces, .cluster, for: serving,
-            "Take the place of this dead member, as `grepvine members` names it. Needed only when "
-                + "this node has another name. May stay: a member does not look at it."),
+            "Dead member that this node replaces, as `grepvine members` names it. Needed only if "
+                + "this node has a different name; ignored once it has joined."),
         Setting(
             key: "replicas", .integer(1...7), to: \.node.replicas, .cluster, for: nodes,
-            "Owners of each key."),
+            "Replication factor: the number of nodes that store each key."),
         Setting(
             key: "read.consistency", .choice(of: Consistency.self), to: \.node.readConsistency,
             .cluster,
-            for: nodes, "Owners that must answer a read, unless the request names a level."),
+            for: nodes,
+            "Default consistency level of reads: how many replicas must answer."),
         Setting(
             key: "write.consistency", .choice(of: Consistency.self), to: \.node.writeConsistency,
             .cluster,
-            for: nodes, "Owners that must hold a write, unless the request names a level."),
+            for: nodes,
+            "Default consistency level of writes: how many replicas must acknowledge."),
         Setting(
             key: "gossip.preset", .choice(["local", "lan", "wan"]), default: .text("lan"),
             .cluster, for: nodes,
-            "Pace of failure detection: several nodes on one machine, one site, several sites."),
+            "Default timings for gossip and failure detection: local (one machine), lan (one "
+                + "site) or wan (several sites)."),
         Setting(
             key: "gossip.encryption", .choice(["off", "accept", "prefer", "require"]),
             default: .none, .cluster, for: serving,
-            "off: in clear. accept: sends in clear, takes both. prefer: sends sealed, takes both. "
-                + "require: sealed only. Default: require with a key, off without."),
+            "Encryption of gossip packets. off: plaintext only. accept: sends plaintext, accepts "
+                + "both. prefer: sends encrypted, accepts both. require: encrypted only. Default: "
+                + "require with a key, off without."),
         Setting(
             key: "gossip.key", .secretKey, default: .none, .cluster,
             for: serving + ["keyring add", "keyring use", "keyring remove"], isSecret: true,
-            "Key that seals gossip: 32 bytes as base64 or hexadecimal digits. A file or the "
-                + "environment hides it better than a flag."),
+            "Gossip encryption key: 32 bytes in base64 or hexadecimal. Prefer a file or the "
+                + "environment, as `ps` shows flags."),
         Setting(
             key: "gossip.keyFile", .raw("FILE"), default: .none, .cluster,
             for: serving + ["keyring add", "keyring use", "keyring remove"],
-            "File with one to three keys, one a line. The first one seals, unless --gossip-key "
-                + "gives one; all are accepted."),
+            "File with one to three gossip encryption keys, one per line. The first encrypts, "
+                + "unless --gossip-key is set; all can decrypt."),
         Setting(
             key: "data", .text("DIR"), to: \.dataDirectory, .storage, for: serving,
-            "Keep here what the node must remember, with a copy of all records, so that it goes on "
-                + "with them when it is started again."),
+            "Directory in which the node persists its data and identity across restarts. Default: "
+                + "data is kept in memory only."),
         Setting(
             key: "fsync", .choice(of: FsyncPolicy.self), to: \.fsync, .storage,
             for: serving,
-            "Whether an answer waits until the disk has what was written (always), the disk has it "
-                + "within 10 ms (batch), or when the system likes (off)."),
+            "When writes are flushed to disk: before the reply (always), within 10 ms (batch), or "
+                + "when the operating system decides (off)."),
         Setting(
             key: "grep.index", .choice(["on", "off"]), to: \.node.indexesForGrep, .storage,
             for: nodes,
-            "Whether quiet data gets an index in memory for greps, about a sixth of its size. "
-                + "Without one a grep finds the same and reads everything."),
+            "Whether to index data that has stopped changing, to speed up grep. Takes memory of "
+                + "about a sixth of the data size; results are the same either way."),
         Setting(
             key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.searchBytes, .limits,
             for: nodes,
-            "Bytes that one grep may look at on this node. Default: no bound."),
+            "Maximum bytes that one grep query may scan on this node; beyond it the result is "
+                + "marked incomplete. Default: no limit."),
         Setting(
             key: "grep.maxConcurrent", .integer(1...10_000), to: \.node.limits.grepStreams, .limits,
             for: nodes,
-            "Greps that the node answers at once, and searches of its replicas that it runs or "
-                + "keeps waiting; past it greps are refused as overloaded."),
+            "Maximum grep queries that this node coordinates at once and, separately, searches of "
+                + "its own data running or queued. Further ones are rejected as overloaded."),
         Setting(
             key: "max.memory", .bytes((16 << 20)...(1 << 46)), to: \.node.limits.memory, .limits,
             for: nodes,
-            "Memory for records and indexes. --eviction says what happens at this limit."),
+            "Memory limit for data and indexes. --eviction says what happens at this limit."),
         Setting(
             key: "eviction", .choice(of: Eviction.self), to: \.node.limits.eviction,
             .limits, for: nodes,
-            "What happens when memory is full. noeviction: with --data, values stay on the disk "
-                + "only; without it, writes are refused. s3fifo: expired values and those that "
-                + "nobody read lately are dropped, oldest first. Use one policy on all nodes."),
+            "Eviction policy at --max-memory; use the same on all nodes. noeviction: with --data, "
+                + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "
+                + "that have expired or were not read recently are evicted, oldest first."),
         Setting(
             key: "max.valueSize", .bytes(1...Server.largestValue), to: \.node.limits.value, .limits,
-            for: nodes + ["load"], "Largest value, 16m at most."),
+            for: nodes + ["load"],
+            "Maximum size of one value, up to 16m."),
         Setting(
             key: "max.connections", .integer(1...1_000_000), to: \.maximumConnections, .limits,
-            for: nodes, "Clients at once, over all ports."),
+            for: nodes,
+            "Maximum number of client connections, over all ports."),
         Setting(
             key: "client.patience", .duration(.milliseconds(100)...(.seconds(3600))),
             to: \.patience, .limits, for: nodes,
-            "Longest that a client may take to finish what it began to say, or to take its "
-                + "answers; then it is cut off."),
+            "Time that a client may take to finish sending a request or to read its replies "
+                + "before it is disconnected."),
         Setting(
             key: "log.format", .choice(["auto", "text", "json"]), default: .text("auto"), .logs,
-            for: nodes, "auto: text on a terminal, JSON otherwise."),
+            for: nodes,
+            "Format of log messages; auto is text on a terminal and JSON otherwise."),
         Setting(
             key: "log.level", .choice(["debug", "info", "warning", "error"]),
             default: .text("info"), .logs, for: nodes, "Lowest level of messages to log."),
@@ -185,17 +196,19 @@ extension Setting {
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("60s"), .connection, for: ["await-sync"],
-            "Longest wait for all owners to hold the same."),
+            "Longest wait for all replicas to be in sync."),
         Setting(
             key: "consistency", .choice(of: Consistency.self), default: .none, .connection,
             for: ["get", "set", "del", "ttl", "expire", "load", "bench", "restore"],
-            "Owners that must answer. Default: the node's own."),
+            "Consistency level: how many replicas must answer. Default: the node's setting."),
         Setting(
             flag: "wait", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .general,
-            for: ["lock"], "How long to wait for whoever holds the lease."),
+            for: ["lock"],
+            "How long to wait for the lock if another client holds it."),
         Setting(
             flag: "lease", .duration(.seconds(1)...(.seconds(86_400))), default: .text("30s"),
-            .general, for: ["lock"], "How long the lease outlives a holder that has died."),
+            .general, for: ["lock"],
+            "Time until the lock expires if its holder dies."),
         Setting(
             flag: "nodes", .integer(1...9), default: .text("3"), .general, for: ["dev"],
             "How many nodes; ports count up from the first node's."),
@@ -204,23 +217,26 @@ extension Setting {
             for: ["set"], "Time until the key expires. Default: never."),
         Setting(
             flag: "force", .toggle, .general, for: ["keyring use", "keyring remove"],
-            "Go on although some node has not confirmed the keyring; it may be cut off."),
+            "Proceed even if a node has not confirmed the current gossip keys; that node may lose "
+                + "contact with the cluster."),
         Setting(
             flag: "retrying", .text("VERSION"), .general, for: ["set", "del"],
-            "Once more what may have been written: the version that the failure named. Written "
-                + "once whatever happened before, and never over something newer."),
+            "Retry a write whose outcome is unknown, using the version from its error message. "
+                + "The write applies at most once and never overwrites a newer one."),
         Setting(
             flag: "at-least", .text("VERSION"), .general, for: ["get"],
-            "Nothing older than this version, which --json shows, whatever the level."),
+            "Return nothing older than this version (as shown by --json), at any consistency "
+                + "level."),
         Setting(
             flag: "partition", .integer(0...1023), .general, for: ["repair"],
-            "Only this partition, as `explain KEY` names it. Default: all."),
+            "Repair only this partition (key shard), as shown by `explain KEY`. Default: all."),
         Setting(
             flag: "watch", .toggle, .general, for: ["repair"],
-            "Print progress and wait until all owners that can be reached hold the same."),
+            "Print progress and wait until all reachable replicas are in sync."),
         Setting(
             flag: "type", .choice(["bytes", "text", "json"]), default: .text("text"), .general,
-            for: ["set"], "How readers should take the value."),
+            for: ["set"],
+            "Content type to store with the value."),
     ]
 
     private static let general: [Setting] = [
@@ -230,16 +246,17 @@ extension Setting {
         Setting(
             flag: "glob", short: "g", .repeated(.text("GLOB")), .general,
             for: listings + ["del"],
-            "Only keys that match, or with ! before it only others, as `grep --glob` has it. May "
-                + "be given several times."),
+            "Only keys that match this glob; a leading ! excludes matches instead. May be given "
+                + "several times."),
         Setting(
             flag: "overwrite", .toggle, .general, for: ["restore"],
-            "Let keys of the backup take the place of those that are there."),
+            "Overwrite existing keys with those from the backup."),
         Setting(
             flag: "yes", .toggle, .general, for: ["del"],
-            "Delete all that --prefix and --glob choose."),
+            "Confirm deleting all keys selected by --prefix and --glob."),
         Setting(
-            flag: "count", short: "c", .toggle, .output, for: ["keys"], "Only say how many."),
+            flag: "count", short: "c", .toggle, .output, for: ["keys"],
+            "Print only the number of keys."),
         Setting(
             flag: "null", short: "0", .toggle, .output, for: ["keys"],
             "A NUL byte follows each key instead of a line feed, as `xargs -0` wants it."),
@@ -251,11 +268,12 @@ extension Setting {
                 "load", "version",
                 "keyring list", "keyring add", "keyring use", "keyring remove",
             ] + chaosCommands,
-            "Machine-readable output."),
+            "Print the output as JSON."),
         Setting(
             flag: "color", .choice(["auto", "always", "never"]), default: .text("auto"), .output,
             for: ["grep", "members"], isRipgreps: true,
-            "auto: on a terminal, as NO_COLOR, CLICOLOR_FORCE and TERM allow."),
+            "When to colour the output. auto: on a terminal, as NO_COLOR, CLICOLOR_FORCE and TERM "
+                + "allow."),
         Setting(
             flag: "config", .raw("FILE"), .general, for: clients + nodes,
             "JSON file of settings; comments are allowed. Also GREPVINE_CONFIG."),

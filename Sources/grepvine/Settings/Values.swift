@@ -122,7 +122,7 @@ extension Values {
     /// Off unless something turned it on.
     func toggle(_ flag: String) -> Bool { optionalToggle(flag) ?? false }
 
-    /// Of flags that exclude one another the last one that was given counts.
+    /// The last one given among mutually exclusive flags, which is the one that counts.
     func latest(of flags: [String]) -> String? {
         given.last { flags.contains($0) && toggle($0) }
     }

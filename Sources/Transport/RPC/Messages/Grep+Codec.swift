@@ -19,7 +19,7 @@ extension MsgpackWriter {
         write(query.atLeast)
     }
 
-    /// They lie flat: key, version, key, version, …
+    /// Writes seen versions as a flat array: key, version, key, version, …
     private mutating func write(_ seen: [GrepQuery.Seen]) {
         writeArray(count: seen.count * 2)
         for seen in seen {

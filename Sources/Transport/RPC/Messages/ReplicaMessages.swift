@@ -230,7 +230,7 @@ package struct ReadReplyMessage {
         return Self.head(code: 2, answer) + record.encoded()
     }
 
-    /// The same as for an answer with its record, which lies in a store in its stored form.
+    /// Encodes an answer with a record that is already in its stored form.
     package static func encoded(
         _ answer: ReadAnswer, with record: UnsafeRawBufferPointer
     ) -> [UInt8] {
