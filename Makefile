@@ -18,13 +18,15 @@ PREFIX ?= /usr/local
 # One set of flags for every build, so that no target rebuilds what another has built.
 BUILD_FLAGS = --explicit-target-dependency-import-check error
 # Tests, too, run optimised code: simulated clusters take a fifth of the time.
-RELEASE_FLAGS = $(BUILD_FLAGS) -c release -Xswiftc -enable-testing
+RELEASE_FLAGS = $(BUILD_FLAGS) -c release -Xswiftc -enable-testing $(DEBUG_INFO)
+# Backtraces and profiles need lines only. Describing each variable takes a fifth of the build.
+DEBUG_INFO ?= -Xswiftc -gline-tables-only
 RELEASED = $$($(SWIFT) build $(RELEASE_FLAGS) --show-bin-path)
 FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim check demo \
-	announce bench corpus \
+	announce bench bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk grep-parity clean
 
 help: ## list the targets
@@ -95,9 +97,13 @@ bench-cores: release ## one process with a node for each core, in two minutes
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/cores.sh
 
-bench-tails: release ## the slowest requests while nodes grep, expire, repair or die, in two minutes
+bench-tails: release ## the slowest requests while nodes grep, expire, repair or die, in four minutes
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/tails.sh
+
+bench-memory: release ## resident bytes for each key, also after overwriting, in two minutes
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		bench/memory.sh
 
 bench-replication: release ## outages, packet loss and soaks of three nodes, in six minutes
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \

@@ -82,3 +82,8 @@ await() {
         sleep 0.1
     done
 }
+
+# median COLUMN FILE: of numbers that are separated by blanks.
+median() {
+    cut -d ' ' -f "$1" "$2" | sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'
+}

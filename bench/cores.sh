@@ -34,8 +34,6 @@ run() {
     cost=$(awk "BEGIN { printf \"%.2f\", $ticks * 10000 / $count }")
 }
 
-median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
-
 for ((round = 0; round < rounds; round++)); do
     for ((cores = 1; cores <= most; cores++)); do
         start node "$grepvine" serve --cores "$cores" --name bench --port "$base" \
@@ -60,8 +58,8 @@ printf '%5s %10s %6s %10s %6s\n' cores SET us GET us
 for ((cores = 1; cores <= most; cores++)); do
     printf '%5d' "$cores"
     for operation in set get; do
-        printf ' %10s %6s' "$(median <"$scratch/$operation-$cores-rate")" \
-            "$(median <"$scratch/$operation-$cores-cost")"
+        printf ' %10s %6s' "$(median 1 "$scratch/$operation-$cores-rate")" \
+            "$(median 1 "$scratch/$operation-$cores-cost")"
     done
     echo
 done

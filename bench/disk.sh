@@ -37,8 +37,6 @@ load() {
         tr '\r' '\n' | sed -n 's/^SET: \([0-9]*\).*requests per second.*/\1/p' | tail -n 1
 }
 
-median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
-
 echo "machine: $(nproc) cores, $(uname -sr)"
 "$grepvine" version
 "$server" --version
@@ -61,8 +59,8 @@ for policy in always:always batch:everysec; do
             stop beside
             rm -rf "$scratch/node" "$scratch/beside"
         done
-        own=$(median <"$scratch/own")
-        others=$(median <"$scratch/others")
+        own=$(median 1 "$scratch/own")
+        others=$(median 1 "$scratch/others")
         printf '%-10s %-9s %10d %15d %6s\n' "${policy%:*}" "$pipeline" "$own" "$others" \
             "$(awk "BEGIN { printf \"%.2f\", $own / $others }")"
     done

@@ -15,7 +15,7 @@ server=$(command -v valkey-server) && load=$(command -v valkey-benchmark) || {
 }
 rounds=${ROUNDS:-3}
 base=$(free_ports "${BENCH_PORT:-30946}" 9)
-clients=50
+clients=48
 keys=100000
 
 answers() { redis-cli -p "$1" get no-such-key >/dev/null 2>&1; }
@@ -54,45 +54,51 @@ ticks() {
 }
 
 # run OPERATIONS REQUESTS OPTION…: so many requests, spread over the servers, which do so many
-# operations. Puts operations a second into `rate`, and microseconds of processor for each into
-# `cost`.
+# operations. Prints operations a second, microseconds of processor for each, and the highest p99 of
+# the loads in milliseconds.
 run() {
-    local count=$1 requests=$2 began before took jobs=() port
+    local count=$1 requests=$2 began before took jobs=() job port
     shift 2
+    rm -f "$scratch"/load-*
     before=$(ticks)
     began=$(date +%s%N)
     for port in "${ports[@]}"; do
-        taskset -c 1 "$load" -p "$port" -c $((clients / ${#ports[@]})) -r "$keys" -d 64 \
-            -n $((requests / ${#ports[@]})) "$@" >/dev/null 2>&1 &
+        taskset -c 1 "$load" -p "$port" -c $((clients / ${#ports[@]})) -r "$keys" -d 64 --csv \
+            -n $((requests / ${#ports[@]})) "$@" >"$scratch/load-$port" 2>&1 &
         jobs+=($!)
     done
-    wait "${jobs[@]}"
+    # A load ends at the first error, which would look like speed.
+    for job in "${jobs[@]}"; do wait "$job" || { cat "$scratch"/load-* >&2 && exit 1; }; done
     took=$((($(date +%s%N) - began) / 1000))
-    rate=$((count * 1000000 / took))
-    cost=$(awk "BEGIN { printf \"%.1f\", ($(ticks) - $before) * 10000 / $count }")
+    tail -q -n 1 "$scratch"/load-* | tr -d '"' |
+        awk -F , -v count="$count" -v took="$took" -v ticks=$(($(ticks) - before)) '
+            $7 > p99 { p99 = $7 }
+            END { printf "%d %.1f %.1f\n", count * 1e6 / took, ticks * 1e4 / count, p99 }'
 }
 
-median() { sort -n "$1" | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
+declare -A commands=(
+    [SET]='SET key:__rand_int__ __data__' [GET]='GET key:__rand_int__'
+    [SETEX]='SETEX key:__rand_int__ 3600 __data__')
+rows=(SET-1 SET-16 SET-64 GET-1 GET-16 GET-64 SETEX-16)
 
-# measure NAME
+# row NAME ROW COUNT
+row() {
+    local operation=${2%-*} depth=${2#*-} count=$3 command
+    read -r -a command <<<"${commands[$operation]}"
+    if [[ $1 == valkey && $operation != GET ]]; then
+        run "$count" $((count + count / depth)) -- "$depth" "${command[@]}" ';' WAIT 1 0
+    else
+        run "$count" "$count" -P "$depth" -- "${command[@]}"
+    fi
+}
+
+# measure NAME: makes the keys, then each row for about three seconds, by the rate of a short trial.
 measure() {
-    local name=$1 depth count set=(SET key:__rand_int__ __data__)
-    for depth in 16 1 16 64; do
-        count=$((depth < 16 ? 60000 : depth * 30000))
-        if [[ $name == valkey ]]; then
-            run "$count" $((count + count / depth)) -- "$depth" "${set[@]}" ';' WAIT 1 0
-        else
-            run "$count" "$count" -P "$depth" -- "${set[@]}"
-        fi
-        # The first time only makes keys.
-        [[ -n ${isWarm:-} ]] && echo "$rate $cost" >>"$scratch/$name-SET-$depth"
-        isWarm=yes
-    done
-    isWarm=
-    for depth in 1 16 64; do
-        count=$((depth < 16 ? 60000 : depth * 30000))
-        run "$count" "$count" -P "$depth" -- GET key:__rand_int__
-        echo "$rate $cost" >>"$scratch/$name-GET-$depth"
+    local each trial
+    row "$1" SET-16 $((keys * 3)) >/dev/null
+    for each in "${rows[@]}"; do
+        trial=$(row "$1" "$each" 19200)
+        row "$1" "$each" $((${trial%% *} * 3)) >>"$scratch/$1-$each"
     done
     for n in 0 1 2; do stop "n$n"; done
 }
@@ -113,19 +119,22 @@ echo "machine: $(nproc) cores, $(uname -sr)"
 "$grepvine" version
 "$server" --version
 echo
-echo "operations a second and microseconds of processor for each: $clients connections, values of"
-echo "64 bytes, $keys keys, median of $rounds rounds in turns; Valkey's GET asks the primary alone"
-printf '%-4s %-9s' '' pipeline
-for name in "${names[@]}"; do printf ' %10s %6s' "$name" us; done
+cat <<TEXT
+$clients connections, values of 64 bytes, $keys keys, medians of $rounds rounds in turns.
+For each server: operations a second, microseconds of processor for each, p99 in milliseconds, and
+grepvine's rate divided by its own. Valkey's GET asks the primary alone.
+
+TEXT
+printf '%-5s %-8s' '' pipeline
+for name in "${names[@]}"; do printf ' %10s %5s %6s %5s' "$name" us p99 ratio; done
 echo
-for operation in SET GET; do
-    for depth in 1 16 64; do
-        printf '%-4s %-9s' "$operation" "$depth"
-        for name in "${names[@]}"; do
-            file="$scratch/$name-$operation-$depth"
-            awk '{ print $2 }' "$file" >"$file-cost"
-            printf ' %10s %6s' "$(median "$file")" "$(median "$file-cost")"
-        done
-        echo
+for each in "${rows[@]}"; do
+    printf '%-5s %-8s' "${each%-*}" "${each#*-}"
+    for name in "${names[@]}"; do
+        file=$scratch/$name-$each
+        rate=$(median 1 "$file")
+        printf ' %10s %5s %6s %5s' "$rate" "$(median 2 "$file")" "$(median 3 "$file")" \
+            "$(awk "BEGIN { printf \"%.2f\", $(median 1 "$scratch/grepvine-$each") / $rate }")"
     done
+    echo
 done

@@ -37,6 +37,14 @@ void grepvine_await_pages(const void *start, size_t count) {
     if (count > 0) (void)bytes[count - 1];
 }
 
+void grepvine_prefault(uintptr_t address) {
+#ifdef MADV_POPULATE_WRITE
+    madvise((void *)address, page, MADV_POPULATE_WRITE);
+#else
+    (void)address;
+#endif
+}
+
 void grepvine_return_memory(void) {
 #ifdef __GLIBC__
     malloc_trim(0);

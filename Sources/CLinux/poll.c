@@ -42,10 +42,11 @@ int grepvine_poll_remove(int poll, int fd) { return control(poll, EPOLL_CTL_DEL,
 
 // Linux before 5.11 waits in milliseconds.
 static int wait_for(int poll, struct epoll_event *batch, int capacity, int64_t nanoseconds) {
-    struct timespec timeout = {nanoseconds / 1000000000, nanoseconds % 1000000000};
-    long count = syscall(
-        SYS_epoll_pwait2, poll, batch, capacity, nanoseconds < 0 ? NULL : &timeout, NULL, 0);
-    if (count >= 0 || errno != ENOSYS) return (int)count;
+    if (nanoseconds > 0 && nanoseconds % 1000000 != 0) {
+        struct timespec timeout = {nanoseconds / 1000000000, nanoseconds % 1000000000};
+        long count = syscall(SYS_epoll_pwait2, poll, batch, capacity, &timeout, NULL, 0);
+        if (count >= 0 || errno != ENOSYS) return (int)count;
+    }
     int milliseconds = nanoseconds < 0 ? -1 : (int)((nanoseconds + 999999) / 1000000);
     return epoll_wait(poll, batch, capacity, milliseconds);
 }

@@ -15,6 +15,7 @@ extension Node {
             ground.metrics.invalidFrames += 1
             return
         }
+        if kind.servesClients { ground.lastServed = ground.now.instant }
         // A stamp too far ahead is not taken, and counted (V3); the frame may still be good.
         _ = ground.clock.observe(HybridClock(rawValue: header.clock), at: ground.now.wall)
         if let epoch = ground.topology?.epoch, header.epoch > epoch { pullTopology(from: peer) }

@@ -159,7 +159,7 @@ package struct Node: ~Copyable {
                 operations.startRound(on: key, &ground)
                 passOn()
             }
-            startWaiting()
+            if ground.order.hasReady { startWaiting() }
         } while !operations.ready.isEmpty
     }
 
@@ -168,6 +168,7 @@ package struct Node: ~Copyable {
     ///
     /// - Parameter start: where those begin that are passed on; the ones before it are under way.
     mutating func passOn(from start: Int = 0) {
+        guard start < ground.events.count else { return }
         var next = start
         while next < ground.events.count {
             let event = ground.events[next]
@@ -216,11 +217,11 @@ package struct Node: ~Copyable {
 
     /// When to send `.wake`, unless something else happens before.
     package var nextWake: Instant {
-        min(
-            ground.gossip.nextWake, ground.deadlines.next ?? .distantFuture,
-            ground.pauses.next ?? .distantFuture,
-            reads.hedging.next, recovery.nextRound, repair.nextDue,
-            nextUpkeep, storeUpkeep.next, nextOrdinary)
+        // In pairs: `min` of more than three values allocates.
+        var next = min(ground.gossip.nextWake, ground.deadlines.next ?? .distantFuture)
+        next = min(next, min(ground.pauses.next ?? .distantFuture, reads.hedging.next))
+        next = min(next, min(recovery.nextRound, repair.nextDue))
+        return min(min(next, nextUpkeep), min(storeUpkeep.next, nextOrdinary))
     }
 
     /// When some ordinary read or write has waited too long.

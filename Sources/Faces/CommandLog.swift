@@ -23,7 +23,8 @@ struct AskedCommand {
         let argument = arguments[1]
         count = argument.count
         withUnsafeMutableBytes(of: &words) {
-            $0.copyMemory(from: UnsafeRawBufferPointer(rebasing: argument.prefix(Self.room)))
+            $0.copyMemory(
+                from: UnsafeRawBufferPointer(rebasing: argument[..<min(argument.count, Self.room)]))
         }
     }
 

@@ -25,7 +25,6 @@ package struct LinkSession {
     }
 
     package mutating func receive(_ input: inout IOBuffer, node: inout Node) {
-        node.now = node.now
         guard state == .greeting else { return input.removeAll() }
         guard case .frame(let header, let body, let length) = frame(in: input) else { return }
         switch FrameKind(rawValue: header.kind) {

@@ -21,7 +21,9 @@ extension RESPSession {
         else { return false }
         prepared = gather(input.readable, node)
         // Of a longer batch `gather` has begun to fetch everything by itself.
-        if batch.count == 1 { prefetches.append(contentsOf: hashes) }
+        if batch.count == 1, node.usesStoreAtOnce(readingAt: readLevel), let hash = hashes.first {
+            prefetches.append(hash)
+        }
         return true
     }
 
@@ -78,7 +80,9 @@ extension RESPSession {
                 if isInline, !batch.isEmpty { break gathering }
             }
         }
-        if batch.count > 1 { hashes.withUnsafeBufferPointer { node.ground.store.prefetch($0) } }
+        if batch.count > 1, node.usesStoreAtOnce(readingAt: readLevel) {
+            hashes.withUnsafeBufferPointer { node.ground.store.prefetch($0) }
+        }
         return gathered
     }
 
@@ -92,7 +96,7 @@ extension RESPSession {
             for number in stride(from: keys.first, through: last, by: keys.step) where number > 1 {
                 let key = decoder[parsed.command, number]
                 let hash = node.ground.store.hash(of: key, partition: Slot(of: key.bytes).partition)
-                hashes.append(RecordStore.Prefetch(hash, isWrite: false))
+                hashes.append(RecordStore.Prefetch(hash, for: .value))
             }
         }
         return hashes
@@ -118,7 +122,8 @@ extension RESPSession {
         let key = decoder[command, 1]
         let partition = Slot(of: key.bytes).partition
         let hash = node.ground.store.hash(of: key, partition: partition)
-        hashes.append(RecordStore.Prefetch(hash, isWrite: name == Self.set))
+        let replaces = name == Self.set || name == Self.setex
+        hashes.append(RecordStore.Prefetch(hash, for: replaces ? .write : .value))
         return Parsed(command: command, end: end, name: name, partition: partition, hash: hash)
     }
 

@@ -140,7 +140,6 @@ package final class RESPSession {
 
     /// Takes whole commands off the input until there are none, or too much is open.
     package func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) {
-        node.now = node.now
         defer { node.endGathering() }
         (lastMoment, lastAnswer) = (node.now, node.now)
         isStarved = false
@@ -231,88 +230,16 @@ package final class RESPSession {
         isOver = true
     }
 
-    /// `get` and `set` as `packed` gives them.
-    private static let get: UInt64 = 0x67_65_74
-    static let set: UInt64 = 0x73_65_74
-
-    private static let getNumber = RESPCommandSpec.number(of: "get")
-    private static let setNumber = RESPCommandSpec.number(of: "set")
-
     /// The two commands that matter most first, and everything else by the table.
     private func execute(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) {
-        let command = parsed.command
-        if isSpecial || log.isMonitored {
-            return executeByTable(parsed, node: &node, output: &output)
-        }
-        if parsed.name == Self.get, command.count == 2 {
-            if queue.isEmpty, get(parsed, node: &node, output: &output) { return }
-            if begin(get: parsed, node: &node) { return }
-        } else if parsed.name == Self.set, command.count == 3 {
-            if queue.isEmpty {
-                switch node.writeLocally(
-                    decoder[command, 1], parsed.partition, parsed.hash, value: decoder[command, 2],
-                    expiry: nil, level: writeLevel)
-                {
-                case .written:
-                    note(Self.setNumber)
-                    return output.appendOK()
-                case .overloaded: return output.appendError(Self.noRoom(node))
-                case .needsOthers: break
-                }
-            }
-            if begin(set: parsed, node: &node) { return }
+        if !isSpecial, !log.isMonitored, executePlain(parsed, node: &node, output: &output) {
+            return
         }
         executeByTable(parsed, node: &node, output: &output)
     }
 
-    /// Answers a GET if this node's word is enough.
-    private func get(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
-        let key = decoder[parsed.command, 1]
-        switch node.readLocally(key, parsed.partition, parsed.hash, level: readLevel) {
-        case .needsOthers: return false
-        case .absent: output.appendNull(version)
-        case .value(let record) where record.contentType.isCollection:
-            output.appendError(Self.wrongType)
-        case .value(let record): output.appendBulk(record.value)
-        }
-        note(Self.getNumber)
-        return true
-    }
-
-    /// Asks the other owners of the key, too. False when it must go the long way.
-    private func begin(get parsed: Parsed, node: inout Node) -> Bool {
-        let key = decoder[parsed.command, 1]
-        guard queue.hasRoom, !node.redirects(parsed.partition),
-            node.begin(
-                getting: key, parsed.hash, level: readLevel,
-                RequestID(session: id, number: queue.next))
-        else { return false }
-        let size = node.expectedBytes(key, parsed.hash)
-        enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
-        return true
-    }
-
-    private func begin(set parsed: Parsed, node: inout Node) -> Bool {
-        let value = decoder[parsed.command, 2]
-        guard queue.hasRoom, !node.redirects(parsed.partition),
-            node.begin(
-                setting: decoder[parsed.command, 1], parsed.hash, to: value, level: writeLevel,
-                RequestID(session: id, number: queue.next))
-        else { return false }
-        enqueue(parsed.command, Self.setNumber, .ok, size: value.count, node: &node)
-        return true
-    }
-
-    private func enqueue(
-        _ command: RESPCommand, _ number: Int, _ form: RESPForm, size: Int, node: inout Node
-    ) {
-        note(number)
-        queue.append(form, version, size: size)
-        queue.note(AskedCommand(number, decoder.arguments(of: command), at: node.now.instant))
-    }
-
     /// A command begins.
-    private func note(_ number: Int) {
+    func note(_ number: Int) {
         log.count(number)
         latest = number
     }

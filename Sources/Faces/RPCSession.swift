@@ -59,7 +59,6 @@ package struct RPCSession {
     package mutating func receive(
         _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer, waits: Bool = true
     ) {
-        node.now = node.now
         isStarved = false
         // Small questions may have large answers, and those of owners are there at once.
         while wantsInput, output.count < RESPSession.pauseOutput {
@@ -99,7 +98,7 @@ package struct RPCSession {
             looked += 1
             if wantsValue {
                 let hash = node.ground.store.hash(of: key, partition: Slot(of: key.bytes).partition)
-                keys.append(RecordStore.Prefetch(hash, isWrite: false))
+                keys.append(RecordStore.Prefetch(hash, for: .value))
             }
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }

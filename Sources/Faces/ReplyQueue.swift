@@ -79,7 +79,7 @@ struct ReplyQueue {
     /// What came last waits for an answer.
     mutating func note(_ command: AskedCommand) {
         let last = parts.count - 1
-        if parts[last].answer == nil { parts[last].command = command }
+        if case .none = parts[last].answer { parts[last].command = command }
     }
 
     /// No more keys of the latest command are asked for.

@@ -12,16 +12,17 @@ extension Server {
             hasResumed = false
             carryOutEffects()
             sendFrames()
-            for session in takeTouched() { flush(session) }
+            flushTouched()
             if touched.isEmpty { syncAnswers() }
         } while !node.ground.isSettled || !touched.isEmpty || hasResumed
         datagrams.flush()
     }
 
-    private func takeTouched() -> [Session] {
-        let taken = touched
-        touched = []
-        return taken
+    /// Sessions that are touched meanwhile stay for the next round.
+    private func flushTouched() {
+        let count = touched.count
+        for index in 0..<count { flush(touched[index]) }
+        touched.removeFirst(count)
     }
 
     private func carryOutEffects() {
@@ -164,19 +165,22 @@ extension Server {
     /// Frames for peers go to their links. Without a link they wait only for one that is being made
     /// to a peer that has called; of all others the node was told.
     private func sendFrames() {
-        for peer in node.ground.peers.all where !peer.outbox.isEmpty {
-            guard let session = links[peer.id]?.session.flatMap({ sessions[$0] }),
+        for place in node.ground.peers.all.indices {
+            let outbox = node.ground.peers.all[place].outbox
+            guard !outbox.isEmpty else { continue }
+            let peer = node.ground.peers.all[place].id
+            guard let session = links[peer]?.session.flatMap({ sessions[$0] }),
                 session.link?.state == .up
             else {
-                if !peer.isAwaited { peer.outbox.removeAll() }
+                if !node.ground.peers.all[place].isAwaited { outbox.removeAll() }
                 continue
             }
             guard session.connection.output.count < Self.mostBeforePeer else {
-                peer.outbox.hold()
+                outbox.hold()
                 continue
             }
-            if !screen(outbox: peer.outbox, of: peer.id, on: session) {
-                peer.outbox.drain(into: &session.connection.output)
+            if !screen(outbox: outbox, of: peer, on: session) {
+                outbox.drain(into: &session.connection.output)
             }
             touch(session)
         }

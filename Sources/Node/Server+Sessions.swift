@@ -131,6 +131,8 @@ extension Server {
         for session in filled {
             session.receive(node: &node)
             watchProgress(session)
+            // Nothing to send or to adjust until other owners have answered.
+            if session.connection.output.isEmpty, session.isWaiting, !session.isPaused { continue }
             // What all of them write goes to the disk together.
             if node.ground.isSettled, !session.isTouched, records == nil {
                 flush(session)
@@ -172,17 +174,19 @@ extension Server {
     /// Sends what a session has and adjusts what is watched for.
     func flush(_ session: Session) {
         session.isTouched = false
-        guard session.connection.descriptor >= 0, !session.connection.isConnecting else { return }
+        guard session.connection.isEstablished else { return }
         resume(session)
-        if session.isStarved { lineUp(session, in: &starved) }
-        if let values = session.takeAwaitedValues() { read(values, for: session) }
+        if !session.wantsInput {
+            if session.isStarved { lineUp(session, in: &starved) }
+            if let values = session.takeAwaitedValues() { read(values, for: session) }
+        }
         guard records == nil || keepRecords() else { return }
         let outcome = session.connection.flush(upTo: clearedOutput(of: session))
         switch outcome {
         case .done:
             session.stalled = nil
             // What was held back for the peer goes next.
-            if let link = session.link, node.ground.peers[link.peer]?.outbox.isHeld == true {
+            if let link = session.link, node.ground.peers.isHeld(link.peer) {
                 touch(session)
             }
             if session.hasMore {

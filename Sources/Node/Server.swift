@@ -89,6 +89,7 @@ public final class GrepvineServer: @unchecked Sendable {
     let search: SearchThread
     let indexes: Mailbox<IndexReport>
     let indexThread: IndexThread
+    let pageThread: PageThread
     let state: StateFile?
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
@@ -101,17 +102,17 @@ public final class GrepvineServer: @unchecked Sendable {
     let valuesThere: Mailbox<UInt64>
     let valueThread: ValueThread?
     /// The disk thread has something to do, and will report.
-    var isDiskBusy = false
+    @exclusivity(unchecked) var isDiskBusy = false
     /// Writing or syncing has failed: nothing leaves any more.
-    var hasDiskFailed = false
+    @exclusivity(unchecked) var hasDiskFailed = false
     /// Bytes that clients have sent while their answers were not read.
     @exclusivity(unchecked) var readAhead = 0
     /// Sessions with answers that no sync is under way for.
     @exclusivity(unchecked) var waitingForDisk: [Session] = []
     /// How much of each session's output may leave after the sync under way.
     @exclusivity(unchecked) var underSync: [(session: Session, end: UInt64)] = []
-    var nextSync = Instant.start
-    var nextMarks = Instant.start
+    @exclusivity(unchecked) var nextSync = Instant.start
+    @exclusivity(unchecked) var nextMarks = Instant.start
     /// When the log may say again that the disk takes no more.
     var nextRefusalNote = Instant.start
     @exclusivity(unchecked) var sessions: [UInt64: Session] = [:]
@@ -119,9 +120,9 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var latest: Session?
     /// Taken from the node, to be handed to the sessions.
     @exclusivity(unchecked) var replies = PlainReplies()
-    var links: [NodeID: Link] = [:]
+    @exclusivity(unchecked) var links: [NodeID: Link] = [:]
     /// Nil unless the node may be told to disturb its traffic with peers.
-    var edge: FaultyEdge?
+    @exclusivity(unchecked) var edge: FaultyEdge?
     var gossipAddresses: [Address: SocketAddress] = [:]
     @exclusivity(unchecked) var touched: [Session] = []
     /// Some session went on with its input while what was to be sent was sent.
@@ -148,12 +149,12 @@ public final class GrepvineServer: @unchecked Sendable {
     var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
     /// Sessions of other nodes among `sessions`.
     var peerSessions = 0
-    var nextSweep = Instant.start
+    @exclusivity(unchecked) var nextSweep = Instant.start
     /// Listeners are not watched until then: there were no descriptors left.
     var acceptsAgain: Instant?
-    var nextLinkTry = Instant.distantFuture
+    @exclusivity(unchecked) var nextLinkTry = Instant.distantFuture
     /// When to end at the latest, once the end has been asked for.
-    var stopDeadline: Instant?
+    @exclusivity(unchecked) var stopDeadline: Instant?
     @exclusivity(unchecked) var now: Moment
     /// Why the loop ended, when nobody had asked it to.
     package internal(set) var failure: String?
@@ -202,6 +203,7 @@ public final class GrepvineServer: @unchecked Sendable {
         let coldLimit = configuration.coldLimit
         indexThread = try IndexThread(
             reports: indexes, directory: coldLimit == nil ? nil : configuration.dataDirectory)
+        pageThread = try PageThread()
         state = try configuration.dataDirectory.map {
             try StateFile(directory: $0, fsync: configuration.fsync)
         }
@@ -304,6 +306,7 @@ public final class GrepvineServer: @unchecked Sendable {
     package func loop() {
         search.start(name: configuration.node.name)
         indexThread.start(name: configuration.node.name)
+        pageThread.start(name: configuration.node.name)
         disk?.start(name: configuration.node.name)
         valueThread?.start(name: configuration.node.name)
         // After them, who would inherit it.
@@ -338,14 +341,10 @@ public final class GrepvineServer: @unchecked Sendable {
 
     /// One round: wait, take what came, let time pass, send what follows.
     private func turn() {
-        let wait = max(
-            .zero,
-            min(
-                node.nextWake, nextSweep, nextLinkTry, nextDiskWork,
-                stopDeadline ?? .distantFuture,
-                edge?.nextDue ?? .distantFuture)
-                - now.instant)
-        let count = (try? poller.wait(timeout: hasWork ? .zero : wait)) ?? 0
+        let own = min(
+            min(nextSweep, nextLinkTry), min(nextDiskWork, stopDeadline ?? .distantFuture))
+        let due = min(min(node.nextWake, own), edge?.nextDue ?? .distantFuture)
+        let count = (try? poller.wait(timeout: hasWork ? .zero : due - now.instant)) ?? 0
         now = node.moment(SystemClock.now())
         turns += 1
         if edge != nil { letOn() }
@@ -360,6 +359,7 @@ public final class GrepvineServer: @unchecked Sendable {
         if nextSweep <= now.instant { sweep() }
         if nextLinkTry <= now.instant { connectLinks() }
         settle()
+        if let page = node.ground.store.takeUpcomingPage() { pageThread.prefault(page) }
     }
 
     func ready(_ readiness: Readiness) {
@@ -401,6 +401,7 @@ public final class GrepvineServer: @unchecked Sendable {
     private func close() {
         search.stop()
         indexThread.stop()
+        pageThread.stop()
         valueThread?.stop()
         for session in sessions.values { session.connection.close() }
         sessions = [:]

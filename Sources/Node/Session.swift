@@ -35,7 +35,7 @@ final class Session {
     /// The peer sent its last byte.
     @exclusivity(unchecked) var isHalfClosed = false
     /// Since when the peer knows that no more answers come; what it still sends is dropped.
-    var hungUp: Instant?
+    @exclusivity(unchecked) var hungUp: Instant?
     /// The latest turn of the loop in which it went on with what had been left in its input.
     @exclusivity(unchecked) var resumed: UInt64 = 0
     /// In the line of those that go on in the next turn, or of those that wait for room.

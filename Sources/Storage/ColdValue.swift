@@ -32,9 +32,9 @@ extension RecordStore {
         of keys: some Sequence<Prefetch>
     ) -> [ColdValue] {
         var values: [ColdValue] = []
-        for key in keys where !key.isWrite {
-            index.forEachSlot(of: key.hash) { slot in
-                let record = segments.bases.record(RecordAddress(slot: slot))
+        for key in keys where key.use == .value {
+            index.forEachCandidate(for: key.hash) { candidate in
+                let record = segments.bases.record(candidate)
                 guard record.isHead else { return }
                 let address = record.coldAddress
                 guard let segment = segments.states[address.segment].segment else { return }

@@ -40,6 +40,13 @@ struct IndexPage {
         Int((fingerprint &* UInt64(lines)) >> 16)
     }
 
+    /// Fetches header and key of every record, before a walk over the page.
+    func prefetchRecords(_ bases: SegmentBases) {
+        for slot in UnsafeBufferPointer(start: slots, count: slotCount) where slot != 0 {
+            bases.prefetchHead(at: RecordAddress(slot: slot))
+        }
+    }
+
     /// Puts a slot where a search will find it. The page is not full.
     func place(_ slot: UInt64) {
         guard let slots else { preconditionFailure("an empty page has no room") }

@@ -69,24 +69,11 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         grepvine_prefetch(slots + page.home(hash.fingerprint) * IndexPage.lineSlots)
     }
 
-    /// Fetches the records that may be the one, which is nearly always only that one, and says
-    /// where the last of them is.
+    /// Where the first record lies that may be that of a hash; nearly always it is. No record is
+    /// read.
     @inline(__always)
-    func prefetchRecord(_ hash: KeyHash, _ bases: SegmentBases) -> RecordAddress? {
-        let page = page(hash)
-        guard let slots = page.slots else { return nil }
-        let line = slots + page.home(hash.fingerprint) * IndexPage.lineSlots
-        var found: RecordAddress?
-        for index in 0..<IndexPage.lineSlots {
-            let slot = line[index]
-            guard slot != 0, slot >> 48 == hash.fingerprint else { continue }
-            let address = RecordAddress(slot: slot)
-            let record = bases.pointer(address)
-            grepvine_prefetch(record)
-            grepvine_prefetch(record + 64)
-            found = address
-        }
-        return found
+    func candidate(for hash: KeyHash) -> RecordAddress? {
+        firstSlot(of: hash) { _ in true }.map { RecordAddress(slot: $0.pointee) }
     }
 
     /// The slot of a key; valid until the next insertion or removal.
@@ -94,36 +81,34 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     func slot(
         of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ bases: SegmentBases
     ) -> UnsafeMutablePointer<UInt64>? {
-        let page = page(hash)
-        guard let slots = page.slots else { return nil }
-        var line = page.home(hash.fingerprint)
-        for _ in 0..<Int(page.lines) {
-            let start = slots + line * IndexPage.lineSlots
-            for index in 0..<IndexPage.lineSlots {
-                let slot = start[index]
-                if slot >> 48 == hash.fingerprint, slot != 0,
-                    bases.record(RecordAddress(slot: slot)).hasKey(key)
-                {
-                    return start + index
-                }
-            }
-            if start[IndexPage.lineSlots - 1] == 0 { return nil }
-            line = line + 1 == Int(page.lines) ? 0 : line + 1
-        }
-        return nil
+        firstSlot(of: hash) { bases.record($0).hasKey(key) }
     }
 
     /// The slot that holds exactly this address; no record is read.
     func slot(at address: RecordAddress, _ hash: KeyHash) -> UnsafeMutablePointer<UInt64>? {
+        firstSlot(of: hash) { $0.bits == address.bits }
+    }
+
+    /// Probes the slots with the fingerprint of a hash until one is meant.
+    @inline(__always)
+    func firstSlot(
+        of hash: KeyHash, where isMeant: (RecordAddress) -> Bool
+    ) -> UnsafeMutablePointer<UInt64>? {
         let page = page(hash)
         guard let slots = page.slots else { return nil }
-        let wanted = hash.fingerprint << 48 | address.bits
         var line = page.home(hash.fingerprint)
         for _ in 0..<Int(page.lines) {
             let start = slots + line * IndexPage.lineSlots
-            for index in 0..<IndexPage.lineSlots
-            where start[index] & ~Self.touched == wanted {
-                return start + index
+            // No branch for each slot: the processor would guess wrong for nearly every key.
+            var matches: UInt32 = 0
+            for index in 0..<IndexPage.lineSlots {
+                let isEqual: UInt64 = (((start[index] >> 48) ^ hash.fingerprint) &- 1) >> 63
+                matches |= UInt32(truncatingIfNeeded: isEqual) &<< index
+            }
+            while matches != 0 {
+                let slot = start + matches.trailingZeroBitCount
+                if slot.pointee != 0, isMeant(RecordAddress(slot: slot.pointee)) { return slot }
+                matches &= matches &- 1
             }
             if start[IndexPage.lineSlots - 1] == 0 { return nil }
             line = line + 1 == Int(page.lines) ? 0 : line + 1
@@ -185,6 +170,15 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     @inline(__always)
     static func move(_ slot: UnsafeMutablePointer<UInt64>, to address: RecordAddress) {
         slot.pointee = slot.pointee & ~RecordAddress.mask | address.bits
+    }
+}
+
+extension SegmentBases {
+    /// Fetches the header of a record and a short key, which may lie in two cache lines.
+    @inline(__always)
+    func prefetchHead(at address: RecordAddress) {
+        grepvine_prefetch(pointer(address))
+        grepvine_prefetch(pointer(address) + 48)
     }
 }
 

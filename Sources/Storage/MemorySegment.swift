@@ -82,6 +82,15 @@ package final class MemorySegment: @unchecked Sendable {
     /// them as long as it has room.
     package func letPagesGo() { madvise(base, footprint, MADV_DONTNEED) }
 
+    /// Gives back the memory behind the large pages that records up to `tail` use or will soon use.
+    func releasePages(behind tail: Int) {
+        let large = Int(UpcomingPage.size)
+        let first = Int(bitPattern: base)
+        let ahead: Int = first + tail + large / 2
+        let offset: Int = (ahead / large + 1) * large - first
+        if offset < footprint { madvise(base + offset, footprint - offset, MADV_DONTNEED) }
+    }
+
     /// All that records may take. Only who has made the segment and given it to nobody may write.
     package var room: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: base, count: capacity)

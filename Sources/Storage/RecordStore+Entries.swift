@@ -10,7 +10,7 @@ package struct StoreEntry: Hashable, Sendable {
 extension RecordStore {
     /// Every record of a partition, in no particular order: one walk over its part of the index.
     package func forEachRecord(in partition: Partition, _ visit: (RecordView) -> Void) {
-        index.forEachSlot(in: partition) {
+        index.forEachSlot(in: partition, prefetchingFrom: segments.bases) {
             visit(segments.bases.record(RecordAddress(slot: $0.pointee)))
         }
     }
@@ -37,14 +37,13 @@ extension RecordStore {
 
     /// The record that an entry stands for, if it is still there.
     package func find(_ entry: StoreEntry, salt: UInt64) -> RecordView? {
-        var found: RecordView?
-        index.forEachSlot(of: entry.hash) { slot in
-            let record = segments.bases.record(RecordAddress(slot: slot))
-            guard record.clock == entry.clock else { return }
+        let slot = index.firstSlot(of: entry.hash) { address in
+            let record = segments.bases.record(address)
+            guard record.clock == entry.clock else { return false }
             let name = EntryName.of(key: record.key.bytes, version: record.version, salt: salt)
-            if name == entry.name { found = record }
+            return name == entry.name
         }
-        return found
+        return slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
     }
 
     /// Keys of a partition, with tombstones.
@@ -55,32 +54,30 @@ extension RecordStore {
 }
 
 extension KeyIndex {
+    /// Visits every record that may be that of a hash.
+    func forEachCandidate(for hash: KeyHash, _ visit: (RecordAddress) -> Void) {
+        _ = firstSlot(of: hash) { address in
+            visit(address)
+            return false
+        }
+    }
+
     /// Every slot in use of a partition. The visitor changes nothing in the index.
-    func forEachSlot(in partition: Partition, _ visit: (UnsafeMutablePointer<UInt64>) -> Void) {
+    ///
+    /// - Parameter bases: for a visitor that reads the records.
+    func forEachSlot(
+        in partition: Partition, prefetchingFrom bases: SegmentBases? = nil,
+        _ visit: (UnsafeMutablePointer<UInt64>) -> Void
+    ) {
         let first = UInt64(partition.number) << 54
         var position: UInt64? = first
         while let start = position, start >> 54 == UInt64(partition.number) {
             let (page, next) = pageRange(at: start)
+            if let bases { page.prefetchRecords(bases) }
             if let slots = page.slots {
                 for number in 0..<page.slotCount where slots[number] != 0 { visit(slots + number) }
             }
             position = next
-        }
-    }
-
-    /// Slots that a key with this hash may be in.
-    func forEachSlot(of hash: KeyHash, _ visit: (UInt64) -> Void) {
-        let page = page(hash)
-        guard let slots = page.slots else { return }
-        var line = page.home(hash.fingerprint)
-        for _ in 0..<Int(page.lines) {
-            let start = slots + line * IndexPage.lineSlots
-            for index in 0..<IndexPage.lineSlots
-            where start[index] != 0 && start[index] >> 48 == hash.fingerprint {
-                visit(start[index])
-            }
-            if start[IndexPage.lineSlots - 1] == 0 { return }
-            line = line + 1 == Int(page.lines) ? 0 : line + 1
         }
     }
 }

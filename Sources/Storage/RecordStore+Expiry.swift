@@ -61,6 +61,7 @@ extension RecordStore {
         let number = expiryWalk.partition
         let page = index.pageRange(at: expiryWalk.cursor)
         expiryWalk.cursor = page.next ?? 0
+        page.page.prefetchRecords(segments.bases)
         var looked = 0
         for position in 0..<page.page.slotCount {
             guard let slot = page.page.slots.map({ $0 + position }), slot.pointee != 0

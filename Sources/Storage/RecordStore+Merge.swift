@@ -122,6 +122,7 @@ extension RecordStore {
         if let stored {
             partitions[number].digest.replace(
                 key: source.key.bytes, old: stored.version, new: source.version)
+            if source.countsLike(stored) { return }
             uncount(stored, number)
         } else {
             partitions[number].digest.add(key: source.key.bytes, version: source.version)
@@ -184,6 +185,13 @@ extension RecordStore {
 }
 
 extension RecordWriter.Source {
+    /// Both are plain values of one size that never expire: no counter changes between them.
+    @inline(__always)
+    fileprivate func countsLike(_ stored: RecordView) -> Bool {
+        kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
+            && !stored.isTombstone && !stored.isExpiring && stored.size == size
+    }
+
     /// Whether a record of the same version holds what this one does. An expired value that shrank
     /// to a tombstone still does.
     fileprivate func isSameValue(as stored: RecordView) -> Bool {
@@ -193,7 +201,7 @@ extension RecordWriter.Source {
             return false
         }
         // Not worth waiting for the disk.
-        return stored.isHead || stored.value.elementsEqual(value)
+        return stored.isHead || stored.hasValue(value)
     }
 
     init(_ record: RecordView) {

@@ -30,6 +30,8 @@ extension RecordStore {
         totals.tombstones += fresh.tombstones - kept.tombstones
         totals.tombstoneBytes += fresh.tombstoneBytes - kept.tombstoneBytes
         totals.expiring += fresh.expiring - kept.expiring
+        totals.long += fresh.long - kept.long
+        (fresh.pieces, fresh.ofOthers) = (kept.pieces, kept.ofOthers)
         partitions[number] = fresh
         return outcome
     }

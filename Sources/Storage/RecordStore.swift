@@ -47,15 +47,23 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     package func hash(of record: RecordView) -> KeyHash { index.hash(of: record) }
 
-    /// Hides the latency of memory from a batch of commands: three short loops over all of their
-    /// hashes, each fetching what the next one reads. The records come last, and for writes also
-    /// the place where the record that they replace will be marked dead.
+    /// Hides the latency of memory from a batch of commands: short loops over all of their hashes,
+    /// each fetching what the next one reads.
     package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>) {
+        for item in batch { grepvine_prefetch(index.tables + item.hash.tableNumber) }
         for item in batch { index.prefetchDirectory(item.hash) }
         for item in batch { index.prefetch(item.hash) }
         for item in batch {
-            let found = index.prefetchRecord(item.hash, segments.bases)
-            if item.isWrite, let found { segments.prefetchDeath(of: found) }
+            if item.use == .write { grepvine_prefetch(partitions + item.hash.tableNumber) }
+            guard let found = index.candidate(for: item.hash) else { continue }
+            segments.bases.prefetchHead(at: found)
+            if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 112) }
+            if item.use == .write { segments.prefetchDeath(of: found) }
+        }
+        guard past.hasBegun else { return }
+        for item in batch where item.use == .write {
+            guard let found = index.candidate(for: item.hash) else { continue }
+            past.prefetch(segments.bases.record(found).version)
         }
     }
 
@@ -73,12 +81,15 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// A key that will be needed soon.
     package struct Prefetch {
-        package let hash: KeyHash
-        package let isWrite: Bool
+        /// What will be done with the record: its version or its value read, or all replaced.
+        package enum Use { case version, value, write }
 
-        package init(_ hash: KeyHash, isWrite: Bool) {
+        package let hash: KeyHash
+        let use: Use
+
+        package init(_ hash: KeyHash, for use: Use) {
             self.hash = hash
-            self.isWrite = isWrite
+            self.use = use
         }
     }
 
@@ -115,6 +126,12 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Keys whose newest record is a value, in all.
     package var liveKeys: Int { totals.values - totals.pieces }
+
+    /// Some record has more than 4 KiB.
+    package var hasLongRecords: Bool { totals.long > 0 }
+
+    /// Memory that records will soon be appended to, and that nobody has touched yet; said once.
+    package mutating func takeUpcomingPage() -> UpcomingPage? { segments.upcoming.take() }
 
     /// Pieces of lists that are stored.
     package var pieces: Int { totals.pieces }

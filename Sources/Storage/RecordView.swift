@@ -116,8 +116,14 @@ package struct RecordView {
         return order == 0 ? left.count < right.count : order < 0
     }
 
+    func hasValue(_ other: UnsafeRawBufferPointer) -> Bool {
+        guard valueLength == other.count else { return false }
+        guard let own = value.baseAddress, let bytes = other.baseAddress else { return true }
+        return memcmp(own, bytes, other.count) == 0
+    }
+
     @inline(__always)
-    func hasKey(_ other: UnsafeRawBufferPointer) -> Bool {
+    package func hasKey(_ other: UnsafeRawBufferPointer) -> Bool {
         guard keyLength == other.count, let bytes = other.baseAddress else { return false }
         return memcmp(start + RecordLayout.header, bytes, other.count) == 0
     }

@@ -5,13 +5,15 @@ package import GrepvineDistCore
 package enum RecordWriter {
     /// What a record is made of, by reference: nothing is copied until it is written.
     package struct Source {
-        package var key: UnsafeRawBufferPointer
+        package let key: UnsafeRawBufferPointer
         package var version: Version
-        package var kind: RecordKind
-        package var expiry: WallTime?
-        package var contentType: ContentType
-        package var partition: Partition
-        package var value: UnsafeRawBufferPointer
+        package let kind: RecordKind
+        package let expiry: WallTime?
+        package let contentType: ContentType
+        package let partition: Partition
+        package let value: UnsafeRawBufferPointer
+        /// Bytes of the whole record.
+        package let size: Int
 
         package init(
             key: UnsafeRawBufferPointer, version: Version, kind: RecordKind, expiry: WallTime?,
@@ -28,10 +30,7 @@ package enum RecordWriter {
             self.contentType = contentType
             self.partition = partition
             self.value = value
-        }
-
-        package var size: Int {
-            RecordLayout.size(
+            size = RecordLayout.size(
                 keyLength: key.count, valueLength: value.count, expires: expiry != nil)
         }
     }

@@ -240,7 +240,9 @@ extension RecordStore {
         _ found: inout [(record: RecordView, hash: KeyHash)], of kept: KeptSegment, _ number: Int
     ) {
         for (_, hash) in found { index.prefetch(hash) }
-        for (_, hash) in found { _ = index.prefetchRecord(hash, segments.bases) }
+        for (_, hash) in found {
+            if let other = index.candidate(for: hash) { segments.bases.prefetchHead(at: other) }
+        }
         for (record, hash) in found {
             let address = RecordAddress(segment: number, offset: kept.offset(of: record))
             if !index(record, hash, at: address) { markDead(address, record.size) }

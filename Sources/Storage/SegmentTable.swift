@@ -10,7 +10,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var open = InlineArray<4, Int>(repeating: 0)
     /// An empty segment to open next, kept so that steady overwriting maps and unmaps nothing.
     private var spare: MemorySegment?
-    /// How often `tendSpare` has seen it.
+    /// Calls of `tendSpare` since a segment last became the spare one.
     private var spareAge = 0
     private let largest: Int
     private let first: Int
@@ -41,6 +41,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// Segments whose copies may go.
     private(set) var freed: [UInt64] = []
     private var lastTurn: UInt64 = 0
+    /// The large page that appending will reach next, until somebody takes it.
+    var upcoming: UpcomingPage?
 
     init(largest: Int, first: Int) {
         self.largest = largest
@@ -201,6 +203,12 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             unkept.append(number)
         }
         states[number].tail += size
+        let start = bases.pointer(RecordAddress(segment: number, offset: offset))
+        if let page = UpcomingPage(
+            appending: size, at: start, room: states[number].capacity - offset)
+        {
+            upcoming = page
+        }
         usedBytes += size
         if !states[number].isOpen { sealedBytes += size }
         return RecordAddress(segment: number, offset: offset)
@@ -312,11 +320,13 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         mappedBytes += segment.footprint
     }
 
-    /// Called some times a second: gives the spare segment back when nobody needs it for long.
+    /// Called some times a second. Five seconds after the last segment became the spare one, it is
+    /// given back; if it was opened meanwhile, the part of it that is still empty.
     mutating func tendSpare() {
-        guard let spare else { return }
         spareAge += 1
-        guard spareAge > 50 else { return }
+        guard spareAge == 51 else { return }
+        for state in states where state.isOpen { state.segment?.releasePages(behind: state.tail) }
+        guard let spare else { return }
         mappedBytes -= spare.footprint
         self.spare = nil
     }

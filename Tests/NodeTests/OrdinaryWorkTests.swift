@@ -5,103 +5,6 @@ import Testing
 
 @testable import GrepvineEngine
 
-/// Three owners of everything. Their frames arrive when they are told to.
-private final class Trio {
-    let nodes: [TestNode]
-    /// The Redis face of the first one.
-    let face: TestFace
-    /// Nothing arrives there.
-    var deaf: Set<Int> = []
-
-    private static let ids = (1...3).map { NodeID(high: UInt64($0), low: 1) }
-
-    /// - Parameter owners: how many of them own each key; the first one comes last.
-    init(owners: Int = 3) {
-        nodes = Self.ids.map { id in TestNode(id: id) }
-        face = TestFace(nodes[0])
-        let members = Self.ids.map { id in
-            Member(
-                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
-                bootEpoch: 7)
-        }
-        for test in nodes {
-            test.node.ground.topology = Topology(
-                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: owners,
-                members: members,
-                ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
-            test.node.ground.isSoleOwner = false
-            test.node.updatePeers()
-            test.node.ground.store.rememberPast(after: HybridClock(rawValue: 0))
-            for id in Self.ids where id != test.node.id {
-                test.node.handle(
-                    .linkUp(id, protocolVersion: ProtocolVersion.sendsValues), at: test.now)
-            }
-            test.learnTime()
-        }
-        _ = exchange()
-    }
-
-    /// Frames go to and fro until there are none. Returns how many there were of each kind.
-    func exchange() -> [PeerKind: Int] {
-        var counts: [PeerKind: Int] = [:]
-        var hasMoved = true
-        while hasMoved {
-            hasMoved = false
-            for (index, test) in nodes.enumerated() {
-                for peer in test.node.peers.all where !peer.outbox.isEmpty {
-                    hasMoved = true
-                    var frames: [UInt8] = []
-                    peer.outbox.drain { frames = Array($0) }
-                    let target = Int(peer.id.high) - 1
-                    if deaf.contains(target) || deaf.contains(index) { continue }
-                    for (kind, count) in deliver(frames, from: test.node.id, to: nodes[target]) {
-                        counts[kind, default: 0] += count
-                    }
-                }
-            }
-        }
-        return counts
-    }
-
-    private func deliver(
-        _ frames: [UInt8], from sender: NodeID, to test: TestNode
-    ) -> [PeerKind: Int] {
-        var counts: [PeerKind: Int] = [:]
-        frames.withUnsafeBytes { bytes in
-            var rest = bytes
-            while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
-                if let kind = PeerKind(rawValue: header.kind) { counts[kind, default: 0] += 1 }
-                test.node.handle(.frame(header, body: body, from: sender), at: test.now)
-                rest = UnsafeRawBufferPointer(rebasing: rest[length...])
-            }
-        }
-        return counts
-    }
-
-    /// Sends commands at once, and gives back all replies.
-    func call(_ commands: [[String]]) -> (reply: String, frames: [PeerKind: Int]) {
-        var reply = face.send(commands.flatMap { TestFace.command($0) })
-        var frames: [PeerKind: Int] = [:]
-        // What one command began may let others begin.
-        for _ in 0..<4 {
-            frames.merge(exchange(), uniquingKeysWith: +)
-            reply += face.proceed()
-        }
-        return (reply, frames)
-    }
-
-    func advance(_ time: Duration) { for test in nodes { test.advance(time) } }
-
-    /// What a node has of a key by itself.
-    func value(of key: String, at index: Int) -> String? {
-        let key = Key(key)
-        return key.bytes.withUnsafeBytes { bytes in
-            let hash = nodes[index].node.store.hash(of: bytes, partition: Partition(of: key))
-            return nodes[index].node.store.find(bytes, hash)?.record.value
-        }.map { String(decoding: $0, as: UTF8.self) }
-    }
-}
-
 @Suite("Reads and writes that share frames")
 struct OrdinaryWorkTests {
     private let trio = Trio()
@@ -257,5 +160,38 @@ struct OrdinaryWorkTests {
         let (reply, _) = trio.call([["SET", "k", "present"], ["SET", "l", "v"]])
         #expect(reply == "+OK\r\n+OK\r\n")
         for index in 0..<3 { #expect(trio.value(of: "k", at: index) == "present") }
+    }
+
+    @Test(
+        "an owner asks the next one for versions, but the preferred one when that evicts (R1, E1)",
+        arguments: [(false, [2, 3, 1]), (true, [2, 3, 2])] as [(Bool, [UInt64])])
+    func whoIsAsked(evicts: Bool, expected: [UInt64]) {
+        let trio = Trio { if evicts { $0.limits.eviction = .s3fifo } }
+        let asked = trio.nodes.flatMap { test in
+            _ = TestFace(test).send(Self.keys.flatMap { TestFace.command(["GET", $0]) })
+            return test.node.peers.all.filter { !$0.outbox.isEmpty }.map(\.id.high)
+        }
+        #expect(asked == expected)
+    }
+
+    @Test(
+        "a SET with a lifetime is answered like a plain one, and the key expires",
+        arguments: ["SET k v EX 90", "set k v px 90000", "SETEX k 90 v"])
+    func lifetime(command: String) {
+        _ = trio.face.send(TestFace.command(command.split(separator: " ").map(String.init)))
+        _ = trio.exchange()
+        let plain = trio.nodes[0].node.ground.plainReplies.replies.count
+        #expect(plain == 1 && trio.face.proceed() == "+OK\r\n")
+        #expect(trio.call([["PTTL", "k"], ["GET", "k"]]).reply == ":90000\r\n$1\r\nv\r\n")
+    }
+
+    @Test(
+        "a lifetime that is no positive number is refused, and nothing is written",
+        arguments: ["0", "-1", "", "1.5", "9223372036854775807"])
+    func badLifetime(seconds: String) {
+        for command in [["SET", "k", "v", "EX", seconds], ["SETEX", "k", seconds, "v"]] {
+            #expect(trio.call([command]).reply.hasPrefix("-ERR"))
+        }
+        #expect(trio.value(of: "k", at: 1) == nil)
     }
 }

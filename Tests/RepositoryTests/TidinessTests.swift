@@ -23,6 +23,22 @@ struct TidinessTests {
         #expect(violations(in: files) { line in Self.homes.first(where: line.contains) } == [])
     }
 
+    @Test("a doc comment names its subject, and does not lean on the one above")
+    func commentsStandAlone() {
+        let openings = ["Those", "These", "Their", "They", "Its", "It", "Of", "The same"]
+            .map { "/// \($0) " }
+        var isInComment = false
+        let sources = Repository.swiftFiles.map(\.file).filter { $0.path.hasPrefix("Sources/") }
+        let found = violations(in: sources) { line in
+            let text = line.utf8.drop { $0 == UInt8(ascii: " ") }
+            let wasInComment = isInComment
+            isInComment = text.starts(with: "///".utf8)
+            guard isInComment, !wasInComment else { return nil }
+            return openings.first { text.starts(with: $0.utf8) }
+        }
+        #expect(found == [])
+    }
+
     @Test("no line is longer than 100 columns")
     func shortLines() {
         let code: Set = ["swift", "c", "h", "sh", "py"]

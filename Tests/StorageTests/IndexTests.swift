@@ -71,8 +71,8 @@ struct IndexTests {
             let key = Key("key-\(number)")
             let hash = store.hash(key)
             let batch = [
-                RecordStore.Prefetch(hash, isWrite: true),
-                RecordStore.Prefetch(hash, isWrite: false),
+                RecordStore.Prefetch(hash, for: .write),
+                RecordStore.Prefetch(hash, for: .value),
             ]
             batch.withUnsafeBufferPointer { store.store.prefetch($0) }
             if number % 2 == 0 { store.merge(Record(key: key, version: .at(1))) }

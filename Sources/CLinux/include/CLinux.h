@@ -128,5 +128,9 @@ void grepvine_await_pages(const void *start, size_t count);
 /// Gives the system the memory back that was freed since. C libraries keep some tens of megabytes
 /// for later.
 void grepvine_return_memory(void);
+
+/// Backs the page at `address` with memory, as a write would. Does nothing where nothing writable
+/// is mapped, or before Linux 5.14.
+void grepvine_prefault(uintptr_t address);
 /// From now on the process says what happened when a mapped file cannot be read, and ends.
 void grepvine_explain_bus_errors(void);

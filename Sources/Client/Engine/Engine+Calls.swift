@@ -88,8 +88,9 @@ extension Engine {
     /// Milliseconds for the node: a little less than we wait, so that its own answer to a timeout,
     /// which knows more, still arrives.
     static func wireDeadline(_ remaining: Duration) -> UInt32 {
-        let margin = min(remaining / 10, .milliseconds(50))
-        return UInt32(clamping: max(1, (remaining - margin).wholeMilliseconds))
+        let nanoseconds = remaining.wholeNanoseconds
+        let margin = min(nanoseconds / 10, 50_000_000)
+        return UInt32(clamping: max(1, (nanoseconds - margin) / 1_000_000))
     }
 
     /// A node answered.

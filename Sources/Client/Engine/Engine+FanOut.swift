@@ -55,19 +55,23 @@ extension Engine {
         _ topology: Topology
     ) -> Bool {
         let size = FrameHeader.size + ReadMessage.headSize + key.bytes.count
-        let usable = links.filter { canTake(size, $0) }
-        guard usable.count >= max(1, level.needed(of: links.count)) else { return false }
-        // Who said nothing lately comes last, so that its silence costs the first readers only.
-        let ordered =
-            usable.contains(where: \.isSilent)
-            ? usable.filter { !$0.isSilent } + usable.filter(\.isSilent) : usable
-        let rest = links.filter { link in !usable.contains { $0 === link } }
-        let fanOut = start(call, key, ordered + rest)
+        guard let ordered = ordered(links, taking: size, level) else { return false }
+        let fanOut = start(call, key, ordered)
         fanOut.read = ReadCoordinator(
             owners: fanOut.links.map(\.member), level: level, atLeast: atLeast ?? .zero)
         for ask in fanOut.read?.start() ?? [] { send(ask, of: fanOut, topology.epoch) }
         planHedge(of: fanOut)
         return true
+    }
+
+    /// The order in which a read asks owners; nil when too few can be asked.
+    private func ordered(_ links: [Link], taking size: Int, _ level: Consistency) -> [Link]? {
+        if !links.isEmpty, links.allSatisfy({ canTake(size, $0) && !$0.isSilent }) { return links }
+        let usable = links.filter { canTake(size, $0) }
+        guard usable.count >= max(1, level.needed(of: links.count)) else { return nil }
+        // Who said nothing lately comes last, so that its silence costs the first readers only.
+        let rest = links.filter { link in !usable.contains { $0 === link } }
+        return usable.filter { !$0.isSilent } + usable.filter(\.isSilent) + rest
     }
 
     /// Only when every owner can be reached: a coordinator that is a node goes on trying for those

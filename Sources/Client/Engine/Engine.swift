@@ -6,6 +6,7 @@ import Synchronization
 /// topology. Calls come in through a bounded mailbox and are answered from this thread; nothing
 /// on it ever waits except the poller.
 final class Engine: @unchecked Sendable {
+    // Unchecked where every call would pay for the check: one thread uses these, without re-entry.
     // Sendable: other threads use the mailboxes, the wakeup and the flag only; everything below
     // "the thread's own" belongs to the thread inside `run`.
 
@@ -28,14 +29,14 @@ final class Engine: @unchecked Sendable {
 
     // The thread's own.
     var poller: Poller
-    var now = SystemClock.instant()
+    @safe @exclusivity(unchecked) var now = SystemClock.instant()
     var random = SeededGenerator(seed: .random(in: .min ... .max))
     /// When deadlines and links must be looked at next, or earlier.
     private var nextSweep = Instant.distantFuture
     var links: [Address: Link] = [:]
     var linksByToken: [UInt64: Link] = [:]
     var lastToken: UInt64 = Engine.wakeupToken
-    var lastRequest: UInt64 = 0
+    @safe @exclusivity(unchecked) var lastRequest: UInt64 = 0
     var dirty: [Link] = []
     let decoder: FrameDecoder
     let decompressor = BodyDecompressor()
@@ -48,15 +49,15 @@ final class Engine: @unchecked Sendable {
     /// Empty between uses; its memory goes back and forth with the mailbox.
     private var mail: [Call] = []
 
-    var topology: Topology?
+    @safe @exclusivity(unchecked) var topology: Topology?
     /// For each member of the topology the link that leads to it.
-    var memberLinks: [Link] = []
+    @safe @exclusivity(unchecked) var memberLinks: [Link] = []
     /// The one call for a topology that is under way.
     var refresh: Call?
     /// Hints of a newer topology are ignored before this time.
     var refreshNotBefore = Instant.start
     /// Stamps the writes that the client coordinates by itself. No origin is used twice (V2).
-    var clock = VersionClock(origin: .random(in: .min ... .max))
+    @safe @exclusivity(unchecked) var clock = VersionClock(origin: .random(in: .min ... .max))
     /// What a node's clock said last, and when: lifetimes count on the cluster's time.
     private var heard: (time: WallTime, at: Instant)?
     /// Until then nodes stamp our writes.

@@ -4,6 +4,7 @@ import GrepvineTransport
 /// What the engine knows about one address: at most one connection, the calls on it and those
 /// that wait for it, and how well it went lately. The engine's thread only.
 final class Link {
+    // Unchecked where every call would pay for the check: one thread uses these, without re-entry.
     enum State {
         /// No connection; the next attempt may begin at `retryAt`.
         case idle
@@ -12,10 +13,10 @@ final class Link {
     }
 
     let address: Address
-    var state = State.idle
+    @safe @exclusivity(unchecked) var state = State.idle
     /// Names the current attempt to the poller and to streams; never used twice.
     var token: UInt64 = 0
-    var connection: Connection?
+    @safe @exclusivity(unchecked) var connection: Connection?
     var interest: Interest = []
     /// Other addresses of the host, to try when this one fails.
     var alternatives: [SocketAddress] = []
@@ -26,19 +27,19 @@ final class Link {
     var failures = 0
     var lastFailure: Failure?
     /// Who welcomed us; nil unless ready.
-    var node: NodeID?
+    @safe @exclusivity(unchecked) var node: NodeID?
     /// The member of the topology that this link leads to.
-    var member = NodeID(high: 0, low: 0)
+    @safe @exclusivity(unchecked) var member = NodeID(high: 0, low: 0)
     /// Output waits to be flushed at the end of this turn.
-    var isDirty = false
+    @safe @exclusivity(unchecked) var isDirty = false
 
     /// Calls that go out as soon as the link is ready.
-    var queue: [Call] = []
-    var inFlight: [UInt64: Call] = [:]
+    @safe @exclusivity(unchecked) var queue: [Call] = []
+    @safe @exclusivity(unchecked) var inFlight: [UInt64: Call] = [:]
     /// Frames of operations that the client coordinates by itself.
-    var asks: [UInt64: OwnerAsk] = [:]
+    @safe @exclusivity(unchecked) var asks: [UInt64: OwnerAsk] = [:]
     /// The node left a client-coordinated request unanswered too long and has sent nothing since.
-    var isSilent = false
+    @safe @exclusivity(unchecked) var isSilent = false
     /// What answers to such frames seldom take longer than (R3).
     var tail = TailLatency()
     /// Greps whose caller is gone: when their first batch comes, the stream is cancelled.

@@ -5,6 +5,8 @@
 /// module only from what is `public`, so that adding an item costs a thousand instructions there.
 package struct Deadlines<Item> {
     private var buckets: [[Item]]
+    /// One bit for each bucket that holds anything, so that finding the next one skips 64 at once.
+    private var filled = [UInt64](repeating: 0, count: 8192 / 64)
     /// The first tick that has not been taken.
     private var current: Int64
     private var count = 0
@@ -23,7 +25,9 @@ package struct Deadlines<Item> {
     /// At most 8191 ticks ahead; what is later comes due early and must be added again.
     package mutating func add(_ item: Item, due: Instant) {
         let number = max(current, min(due.nanoseconds / tick + 1, current + 8191))
-        buckets[Int(number % 8192)].append(item)
+        let bucket = Int(number % 8192)
+        buckets[bucket].append(item)
+        filled[bucket / 64] |= 1 << UInt64(bucket % 64)
         first = min(first, number)
         count += 1
     }
@@ -39,19 +43,22 @@ package struct Deadlines<Item> {
             count -= buckets[bucket].count
             // Not kept: what the busiest moment took would add up over all buckets.
             buckets[bucket] = []
+            filled[bucket / 64] &= ~(1 << UInt64(bucket % 64))
             findFirst()
         }
         current = target + 1
         return due
     }
 
-    /// The one before is empty now.
+    /// Moves `first` on from a bucket that has just been emptied.
     private mutating func findFirst() {
-        if count == 0 {
-            first = .max
-        } else {
-            repeat { first += 1 } while buckets[Int(first % 8192)].isEmpty
+        while count > 0 {
+            let bucket = Int(first % 8192)
+            let ahead = filled[bucket / 64] >> UInt64(bucket % 64)
+            first += Int64(min(ahead.trailingZeroBitCount, 64 - bucket % 64))
+            if ahead != 0 { return }
         }
+        first = .max
     }
 
     /// When to look next: the first bucket that holds anything.

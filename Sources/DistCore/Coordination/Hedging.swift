@@ -6,22 +6,25 @@
 package struct TailLatency: Hashable, Sendable {
     /// The lowest estimate: timers are no finer, and an answer this fast needs no hedge.
     package static let floor = Duration.milliseconds(1)
-    /// Before much is known.
-    private static let start = Duration.milliseconds(10)
-    private static let ceiling = Duration.seconds(10)
+    /// The bounds of the estimate, in nanoseconds.
+    private static let range = floor.wholeNanoseconds...10_000_000_000
 
-    package private(set) var value = Self.start { didSet { nanoseconds = value.wholeNanoseconds } }
-    /// The estimate in nanoseconds, cached because every operation reads it.
-    package private(set) var nanoseconds = Self.start.wholeNanoseconds
+    /// The estimate; 10 ms before much is known.
+    package private(set) var nanoseconds: Int64 = 10_000_000
 
     package init() {}
 
+    package var value: Duration { Duration(wholeNanoseconds: nanoseconds) }
+
     package mutating func note(_ time: Duration) {
-        if time > value { exceeded() } else { value = max(Self.floor, value - value / 100) }
+        guard time.wholeNanoseconds <= nanoseconds else { return exceeded() }
+        nanoseconds = max(Self.range.lowerBound, nanoseconds - nanoseconds / 100)
     }
 
     /// An answer has taken longer; how much longer is not known yet.
-    package mutating func exceeded() { value = min(Self.ceiling, value + value * 21 / 100) }
+    package mutating func exceeded() {
+        nanoseconds = min(Self.range.upperBound, nanoseconds + nanoseconds * 21 / 100)
+    }
 }
 
 /// How many reads, or parts of greps, may be asked of one more owner than they need: one in twenty

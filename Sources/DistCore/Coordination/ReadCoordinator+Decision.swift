@@ -15,7 +15,7 @@ extension ReadCoordinator {
     }
 
     /// The newest version that any owner showed; `.zero` when none did.
-    package var highest: Version { views.compactMap(\.answer?.version).max() ?? .zero }
+    package var highest: Version { views.reduce(.zero) { max($0, $1.answer?.version ?? .zero) } }
 
     var needed: Int { level.required(of: owners.count) }
 

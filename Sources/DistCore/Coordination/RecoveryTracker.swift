@@ -33,7 +33,9 @@ package struct RecoveryTracker: Sendable {
     }
 
     /// Answers from this partition count towards quorums.
-    package func isInSync(_ partition: Partition) -> Bool { done[Int(partition.number)] == nil }
+    package func isInSync(_ partition: Partition) -> Bool {
+        remaining == 0 || done[Int(partition.number)] == nil
+    }
 
     /// Everything that the peer holds of the partition is merged here. `isWhole`: the peer is in
     /// sync.

@@ -20,7 +20,7 @@ package struct Instant: Hashable, Comparable, Sendable {
     package static func - (left: Instant, right: Duration) -> Instant { left + (.zero - right) }
 
     package static func - (left: Instant, right: Instant) -> Duration {
-        .nanoseconds(left.nanoseconds.subtractingReportingOverflow(right.nanoseconds).partialValue)
+        Duration(wholeNanoseconds: left.nanoseconds &- right.nanoseconds)
     }
 }
 
@@ -58,8 +58,15 @@ package struct Moment: Hashable, Sendable {
 }
 
 extension Duration {
+    /// Like `.nanoseconds`, in one multiplication.
+    package init(wholeNanoseconds: Int64) {
+        self.init(attoseconds: Int128(wholeNanoseconds) &* 1_000_000_000)
+    }
+
     /// Truncated towards zero; saturates at ±292 years.
     package var wholeNanoseconds: Int64 {
+        // Up to nine seconds need no division of 128 bits.
+        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000 }
         let (seconds, attoseconds) = components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
         let (sum, carried) = scaled.addingReportingOverflow(attoseconds / 1_000_000_000)
@@ -68,6 +75,7 @@ extension Duration {
 
     /// Truncated towards zero.
     package var wholeMilliseconds: Int64 {
+        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000_000_000 }
         let (seconds, attoseconds) = components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1000)
         return overflow

@@ -98,7 +98,7 @@ extension Operation {
             case "JUSTID": wantsNames = true
             case "IDLE":
                 index += 1
-                time = now - (try words.integer(index))
+                time = now - StreamValue.bounded(try words.integer(index))
             case "TIME":
                 index += 1
                 time = try words.integer(index)
@@ -124,7 +124,8 @@ extension Operation {
             }
             guard old.map({ now - $0.time >= idle }) ?? isForced else { continue }
             let again = (old?.count ?? 0) + (wantsNames ? 0 : 1)
-            stream.groups[place].give(id, to: reader, at: min(time, now), count: count ?? again)
+            stream.groups[place].give(
+                id, to: reader, at: time < 0 ? now : min(time, now), count: count ?? again)
             given.append(entry)
         }
         stream.store(in: &value)

@@ -35,6 +35,11 @@ extension Operation {
                     text: "ERR The ID specified in XSETID is smaller than the target stream top"
                         + " item")
             }
+            guard id >= stream.deleted else {
+                throw OperationError(
+                    text: "ERR The ID specified in XSETID is smaller than current"
+                        + " max_deleted_entry_id")
+            }
             stream.last = id
             for index in stride(from: 2, to: words.count, by: 2) {
                 switch try words.option(index) {
@@ -47,7 +52,13 @@ extension Operation {
                     }
                     stream.set(added: count, deleted: nil)
                 case "MAXDELETEDID":
-                    stream.set(added: nil, deleted: try entryID(words[index + 1]))
+                    let deleted = try entryID(words[index + 1])
+                    guard deleted <= id else {
+                        throw OperationError(
+                            text: "ERR The ID specified in XSETID is smaller than the provided"
+                                + " max_deleted_entry_id")
+                    }
+                    stream.set(added: nil, deleted: deleted)
                 default: throw .syntax
                 }
             }
@@ -86,6 +97,10 @@ extension Operation {
         let trimming = index
         var none = try StreamValue(nil)
         _ = try trim(&none, words, &index)
+        if try words.option(index) == "NOMKSTREAM" {
+            guard value != nil else { return .null }
+            index += 1
+        }
         let name = try words[index]
         let fields = words.rest(index + 1)
         guard !fields.isEmpty, fields.count % 2 == 0 else {
@@ -99,10 +114,10 @@ extension Operation {
         return .bytes(id.text)
     }
 
-    /// `*` for the present moment, `5-*` for the next one of the moment 5, or a name.
     private static let exhausted = OperationError(
         text: "ERR The stream has exhausted the last possible ID, unable to add more items")
 
+    /// `*` for the present moment, `5-*` for the next one of the moment 5, or a name.
     private static func newID(
         _ name: [UInt8], after last: EntryID, _ context: Context
     ) throws(OperationError) -> EntryID {

@@ -217,7 +217,7 @@ extension StreamValue {
 
     /// What XSETID says of entries that are no more. Nil changes nothing.
     mutating func set(added: Int64?, deleted: EntryID?) {
-        if let added { gone = max(0, added - Int64(count)) }
+        if let added { gone = Self.bounded(added - Int64(count)) }
         if let deleted { self.deleted = deleted }
     }
 

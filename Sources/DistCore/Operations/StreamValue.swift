@@ -179,16 +179,20 @@ struct StreamValue: Hashable, Sendable {
         let value = element.value ?? []
         switch element.name {
         case Self.lastLine: last = EntryID(value) ?? last
-        case Self.goneLine: gone = max(0, Int64(decimal: value) ?? 0)
+        case Self.goneLine: gone = Self.bounded(Int64(decimal: value))
         case Self.deletedLine: deleted = EntryID(value) ?? deleted
         case Self.groupLine: if let group = Group(value) { groups.append(group) }
         default: break
         }
     }
 
+    /// A time or count that a client has given or a record says, within a range in which no sum or
+    /// difference overflows.
+    static func bounded(_ number: Int64?) -> Int64 { min(max(0, number ?? 0), 1 << 62) }
+
     /// A stream stays when its last entry is deleted, so that no name comes twice.
     func store(in value: inout StoredValue?) {
-        let isNew = isEmpty && groups.isEmpty && last == .lowest
+        let isNew = value == nil && isEmpty && groups.isEmpty && last == .lowest
         let type = older.pieces.isEmpty ? ContentType.stream : .longStream
         let texts = value?.texts ?? [:]
         value = isNew ? nil : StoredValue(.stream(self), type, expiry: value?.expiry)
@@ -243,7 +247,8 @@ extension StreamValue.Group {
             if element.name.first == UInt8(ascii: "@") {
                 readers.append(
                     StreamValue.Reader(
-                        name: Array(element.name.dropFirst()), seen: Int64(decimal: value) ?? 0))
+                        name: Array(element.name.dropFirst()),
+                        seen: StreamValue.bounded(Int64(decimal: value))))
                 continue
             }
             let words = value.split(
@@ -251,8 +256,9 @@ extension StreamValue.Group {
             guard let id = EntryID(element.name), words.count == 3 else { continue }
             pending.append(
                 StreamValue.Pending(
-                    id: id, reader: Array(words[2]), time: Int64(decimal: Array(words[0])) ?? 0,
-                    count: Int64(decimal: Array(words[1])) ?? 0))
+                    id: id, reader: Array(words[2]),
+                    time: StreamValue.bounded(Int64(decimal: Array(words[0]))),
+                    count: StreamValue.bounded(Int64(decimal: Array(words[1])))))
         }
     }
 
@@ -275,9 +281,15 @@ extension StreamValue.Group {
 
     /// An entry is given to a reader.
     mutating func give(_ id: EntryID, to reader: [UInt8], at time: Int64, count: Int64 = 1) {
-        let new = StreamValue.Pending(id: id, reader: reader, time: time, count: count)
+        let new = StreamValue.Pending(
+            id: id, reader: reader, time: StreamValue.bounded(time),
+            count: StreamValue.bounded(count))
         guard let last = pending.last, last.id >= id else { return pending.append(new) }
-        let place = pending.firstIndex { $0.id >= id } ?? pending.count
+        var (place, end) = (0, pending.count - 1)
+        while place < end {
+            let middle = (place + end) / 2
+            if pending[middle].id < id { place = middle + 1 } else { end = middle }
+        }
         if pending[place].id == id { pending[place] = new } else { pending.insert(new, at: place) }
     }
 }

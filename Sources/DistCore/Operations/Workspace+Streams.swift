@@ -99,12 +99,20 @@ extension Workspace {
                 let mine = stream.groups[place].pending.filter {
                     $0.reader == reader && $0.id > first
                 }
-                let given = mine.prefix(reading.limit).map(\.id)
-                try stream.prepare(given)
+                let given = mine.prefix(reading.limit)
+                try stream.prepare(given.map(\.id))
                 var entries: [OperationReply] = []
-                for id in given {
-                    let gone = OperationReply.array([.bytes(id.text), .null])
-                    entries.append(try stream.entry(id)?.reply ?? gone)
+                for old in given {
+                    guard let entry = try stream.entry(old.id) else {
+                        entries.append(.array([.bytes(old.id.text), .null]))
+                        continue
+                    }
+                    entries.append(entry.reply)
+                    stream.groups[place].give(old.id, to: reader, at: now, count: old.count + 1)
+                }
+                if stream.groups[place].note(reader, at: now, every: 10_000) || !given.isEmpty {
+                    stream.store(in: &value)
+                    try space.set(key, to: value)
                 }
                 replies += [.bytes(key), .array(entries)]
                 continue
@@ -257,11 +265,12 @@ extension Workspace {
         ]
     }
 
-    /// How many entries a group has read since the stream began.
+    /// How many entries a group has read since the stream began; null when that is not known,
+    /// as after entries were deleted that it had not read.
     private static func read(
         by group: StreamValue.Group, of stream: StreamValue
     ) throws(OperationError) -> OperationReply {
-        guard group.last > .lowest else { return .null }
+        guard group.last > .lowest, stream.deleted <= group.last else { return .null }
         return .integer(
             stream.gone + Int64(stream.count - (try stream.count(after: group.last))))
     }

@@ -40,6 +40,9 @@ package struct FenceTable: Sendable {
     private var joined = [HybridClock](
         repeating: HybridClock(rawValue: 0), count: Partition.count)
 
+    /// No partition has a higher fence.
+    private var highest = HybridClock(rawValue: 0)
+
     /// Partitions about which something has changed, for a node that keeps all of it on a disk.
     package private(set) var changed: Set<Partition> = []
 
@@ -76,14 +79,18 @@ package struct FenceTable: Sendable {
     package mutating func restore(_ entry: Entry) {
         let number = Int(entry.partition.number)
         (marks[number], vouched[number], joined[number]) = (entry.mark, entry.vouched, entry.joined)
+        highest = max(highest, entry.mark.fence)
     }
 
     package mutating func wasKept(_ partition: Partition) { changed.remove(partition) }
 
     package subscript(_ partition: Partition) -> FenceMark { marks[Int(partition.number)] }
 
-    /// The one look that a write costs.
-    @inline(__always)
+    /// Whether a stamp is at or behind the fence. A fresh one is judged without reading the table.
+    package func stops(_ clock: HybridClock, in partition: Partition) -> Bool {
+        clock <= highest && clock <= fence(of: partition)
+    }
+
     package func fence(of partition: Partition) -> HybridClock {
         marks[Int(partition.number)].fence
     }
@@ -93,6 +100,7 @@ package struct FenceTable: Sendable {
         let number = Int(partition.number)
         guard marks[number].fence < limit else { return }
         marks[number].fence = limit
+        highest = max(highest, limit)
         changed.insert(partition)
     }
 

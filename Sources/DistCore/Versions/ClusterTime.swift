@@ -77,7 +77,13 @@ package struct ClusterTime: Sendable {
     }
 
     /// How far the own wall clock is ahead of the time that the node goes by.
-    package var error: Duration { .nanoseconds(own.subtractingSaturated(offset)) }
+    package var error: Duration { Duration(wholeNanoseconds: own.subtractingSaturated(offset)) }
+
+    /// The time is known, and the own wall clock is near enough to it for stamping writes (V3).
+    package var mayStamp: Bool {
+        guard isKnown else { return false }
+        return own == offset || max(error, .zero - error) <= VersionClock.tolerance
+    }
 
     /// What this node tells other members.
     package func reading(at now: Instant) -> Reading {

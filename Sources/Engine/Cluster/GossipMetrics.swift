@@ -162,8 +162,8 @@ extension MetricsReport {
         }
         report.header(
             "member_accusers", "gauge",
-            "Nodes known to this node to suspect the given node (member) of having failed; 0 "
-                + "unless that member is in the suspect state.")
+            "Nodes known to this node to suspect the given node (member) of having failed, "
+                + "counted up to 4; 0 unless that member is in the suspect state.")
         for member in others {
             report.text +=
                 "grepvine_member_accusers{member=\"\(member.name)\"} \(member.accusers)\n"

@@ -41,9 +41,11 @@ package final class Outbox {
             close()
         }
         if open == nil { open = (header(), frames.beginFrame()) }
-        frames.reserve(8 + record.count)
-        withUnsafeBytes(of: id.littleEndian) { frames.append($0) }
-        frames.append(record)
+        let start = frames.prepare(8 + record.count).baseAddress.unsafelyUnwrapped
+        start.storeBytes(of: id.littleEndian, as: UInt64.self)
+        UnsafeMutableRawBufferPointer(start: start + 8, count: record.count).copyMemory(
+            from: record)
+        frames.commit(8 + record.count)
     }
 
     /// Size in bytes up to which more is added to a frame.

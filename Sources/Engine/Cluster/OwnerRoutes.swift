@@ -11,11 +11,16 @@ struct OwnerRoutes {
     let ownerCount: Int
     /// Preferred owner first, one partition after the other.
     private let places: [Int32]
+    private let owned: PartitionSet
+    /// Where the peer with the next higher id after this node's stands.
+    let successor: Int
 
-    init() { (ownerCount, places) = (0, []) }
+    init() { (ownerCount, places, owned, successor) = (0, [], PartitionSet(), 0) }
 
     init(_ topology: Topology, own: NodeID, _ peers: PeerTable) {
         ownerCount = topology.ownersPerPartition
+        owned = PartitionSet(topology.partitions(ownedBy: own))
+        successor = peers.all.firstIndex { $0.id > own } ?? 0
         let members = topology.members.map { member in
             member.id == own
                 ? Self.own : peers.position(of: member.id).map { Int32($0) } ?? Self.unknown
@@ -33,16 +38,16 @@ struct OwnerRoutes {
         Int(places[Int(partition.number) * ownerCount + owner])
     }
 
-    func isOwn(_ partition: Partition) -> Bool {
-        owner(of: partition, atPeer: Int(Self.own)) != nil
-    }
+    func isOwn(_ partition: Partition) -> Bool { owned.contains(partition) }
 
     /// Which of the owners of a partition a peer is.
     @inline(__always)
     func owner(of partition: Partition, atPeer peer: Int) -> Int? {
-        for owner in 0..<ownerCount where self.peer(ofOwner: owner, in: partition) == peer {
-            return owner
+        // No early exit: the place differs from key to key, and the processor would guess wrong.
+        var found = -1
+        for owner in 0..<ownerCount {
+            found = self.peer(ofOwner: owner, in: partition) == peer ? owner : found
         }
-        return nil
+        return found < 0 ? nil : found
     }
 }

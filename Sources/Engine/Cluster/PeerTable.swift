@@ -18,6 +18,11 @@ package struct PeerTable {
         position(of: id).map { all[$0].isReachable } ?? false
     }
 
+    /// Frames wait in the outbox, because the peer has not taken earlier ones.
+    package func isHeld(_ id: NodeID) -> Bool {
+        position(of: id).map { all[$0].outbox.isHeld } ?? false
+    }
+
     /// The peer at a place understands frames with many writes, and there is room for them. Asks
     /// for single fields, because the compiler would copy the peer for a property of it.
     func takesMany(at place: Int) -> Bool {

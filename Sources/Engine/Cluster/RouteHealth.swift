@@ -30,9 +30,10 @@ package struct RouteHealth: Hashable, Sendable {
     package var isOpen: Bool { closedUntil != nil }
 
     mutating func answered(after time: Duration) {
-        let smoothed = latency.map { $0 + (time - $0) / 8 } ?? time
-        latency = smoothed
-        let microseconds = max(1, smoothed.wholeNanoseconds / 1000)
+        let earlier = (latency ?? time).wholeNanoseconds
+        let smoothed = earlier + (time.wholeNanoseconds - earlier) / 8
+        latency = Duration(wholeNanoseconds: smoothed)
+        let microseconds = max(1, smoothed / 1000)
         step = max(Self.lowestStep, 63 - microseconds.leadingZeroBitCount)
         tail.note(time)
         silences = 0

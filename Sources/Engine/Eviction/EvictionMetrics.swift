@@ -12,7 +12,8 @@ extension MetricsReport {
             node.configuration.limits.memory ?? 0)
         report.gauge(
             "memory_bytes_per_key",
-            "Average memory per key on this node, including its value and index share, in bytes. "
+            "Average memory per live key on this node, in bytes: key, value and share of the key "
+                + "index, without tombstones and grep indexes. "
                 + "Each stored chunk of a large collection counts as a key.",
             store.bytesPerKey)
         report.counter(

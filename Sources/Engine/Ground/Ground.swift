@@ -47,6 +47,9 @@ package struct Ground: ~Copyable {
     /// Partitions in which this node may have missed writes that other owners have (G2).
     var missed = MissedWrites()
     var keeping = KeepingState()
+    var spareBatch = FrameBatch()
+    /// When this node last took part in a read or write of some client.
+    var lastServed: Instant?
 
     // What comes of it.
     var deadlines: Deadlines<Deadline>
@@ -121,7 +124,7 @@ package struct Ground: ~Copyable {
     }
 
     /// Each key has one owner, whose word is all that any level asks for.
-    var hasSingleCopies: Bool { topology?.ownersPerPartition == 1 }
+    var hasSingleCopies: Bool { routes.ownerCount == 1 }
 
     var endOfOperation: Instant {
         mutating get {

@@ -219,7 +219,7 @@ extension Operations {
     }
 
     /// The operations of the round are done before those that came after them.
-    private mutating func putBack(_ key: Key) {
+    mutating func putBack(_ key: Key) {
         guard let round = lines[key]?.round else { return }
         lines[key]?.round = nil
         lines[key]?.waiting.insert(contentsOf: round.batch, at: 0)

@@ -55,12 +55,20 @@ extension Operations {
             endPromise(lines[list]?.round?.ballot, on: list, &ground)
             let failure = shortfall.failure(naming: { ground.name(of: $0) })
             return end(list, .failure(failure), &ground)
-        // Somebody has deleted it by its own key.
         case .tombstone, .evicted, .expired, .absent:
             lines[list]?.round?.pieces.texts[name] = []
         }
         lines[list]?.round?.pieces.open -= 1
         guard work.open == 1 else { return }
+        // Another writer may have replaced a piece that is gone since the list was read. Only
+        // when the list is the same afterwards has somebody deleted the piece by its own key.
+        if lines[list]?.round?.pieces.texts.values.contains([]) == true,
+            lines[list]?.lackingPieces != outcome.version
+        {
+            lines[list]?.lackingPieces = outcome.version
+            endPromise(lines[list]?.round?.ballot, on: list, &ground)
+            return putBack(list)
+        }
         operate(on: list, reading: outcome, &ground)
     }
 

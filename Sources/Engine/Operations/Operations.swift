@@ -130,6 +130,8 @@ struct OperationLine {
     var round: Round?
     /// The next round writes, as the one before has seen.
     var mustPromise = false
+    /// The version of a long collection of which a round has not found all pieces.
+    var lackingPieces: Version?
     /// Rounds in a row that others were ahead of, and whether the line rests after the last one.
     var defeats = 0
     var isResting = false

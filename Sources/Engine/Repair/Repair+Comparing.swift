@@ -27,6 +27,10 @@ extension Repair {
         exchanges = exchanges.filter { $0.key.peer != peer }
         fetches = fetches.filter { $0.key.peer != peer }
         sources = sources.filter { $0.key.peer != peer }
+        // Others may have waited for the room that its exchanges took.
+        for other in pairs.keys.sorted() {
+            update(other) { if case .reconciling = $0.stage { $0.due = .start } }
+        }
     }
 
     /// An owner missed writes of the partition: the two compare at once, as soon as they can, and
@@ -76,7 +80,9 @@ extension Repair {
         case .doubting(let partitions): lookAgain(partitions, peer, &ground)
         // No answer came.
         case .comparing, .lookingAgain: rest(peer, foundEqual: false, &ground)
-        case .reconciling: startExchanges(&ground)
+        case .reconciling:
+            update(peer) { $0.due = .distantFuture }
+            startExchanges(&ground)
         case nil: break
         }
     }

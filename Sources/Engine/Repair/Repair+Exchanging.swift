@@ -5,29 +5,45 @@ import GrepvineTransport
 /// Reconciliation of partitions that differ: coded symbols or a list, until this node knows what
 /// each side lacks (A2).
 extension Repair {
-    /// Begins as many exchanges as may run, for one peer after the other.
+    /// Begins as many exchanges as may run. Peers take turns.
     mutating func startExchanges(_ ground: inout Ground) {
-        for peer in ground.peers.all.map(\.id) {
+        let now = ground.now.instant
+        let isServing = ground.lastServed.map { now - $0 < .milliseconds(100) } ?? false
+        let most = isServing ? Self.besideClients.entries : Self.mostEntries
+        let peers = ground.peers.all.map(\.id)
+        let first = latestPeer.flatMap { peers.firstIndex(of: $0) }.map { $0 + 1 } ?? 0
+        for peer in peers[first...] + peers[..<first] {
             while exchanges.count < Self.mostExchanges,
                 case .reconciling(let left)? = pairs[peer]?.stage, !left.isEmpty
             {
-                let group = group(of: left, ground)
+                guard nextExchange <= now else {
+                    update(peer) { [nextExchange] in $0.due = nextExchange }
+                    break
+                }
+                let group = group(of: left, entries: most, ground)
+                if isServing {
+                    let entries = group.reduce(0) { $0 + ground.store.keys(in: $1) }
+                    nextExchange = now + Self.besideClients.pause * entries
+                }
                 update(peer) { pair in
                     pair.stage = .reconciling(Array(left.dropFirst(group.count)))
                     pair.running += 1
                 }
+                latestPeer = peer
                 startExchange(of: group, with: peer, &ground)
             }
         }
     }
 
     /// As many of the first partitions as make one exchange.
-    private func group(of partitions: [Partition], _ ground: borrowing Ground) -> [Partition] {
+    private func group(of partitions: [Partition], entries most: Int, _ ground: borrowing Ground)
+        -> [Partition]
+    {
         var entries = 0
         var count = 0
         while count < partitions.count {
             entries += ground.store.keys(in: partitions[count])
-            guard count == 0 || entries <= Self.mostEntries else { break }
+            guard count == 0 || entries <= most else { break }
             count += 1
         }
         return Array(partitions.prefix(count))

@@ -11,15 +11,21 @@ struct Repair {
     var untold: [NodeID: PartitionSet] = [:]
     var budget: ByteBudget
     var scrub: ScrubWalk
+    /// No exchange begins before this time.
+    var nextExchange = Instant.start
+    /// The peer with which this node last began an exchange.
+    var latestPeer: NodeID?
     /// The earliest that any pair has to do; at most as late as the truth.
     private(set) var nextDue = Instant.distantFuture
 
     /// Exchanges that this node begins at a time, and others that it takes part in.
     static let mostExchanges = 2
     static let mostSources = 6
-    /// Entries of an exchange, unless one partition alone has more: one pass over them is half a
-    /// millisecond, and clients wait for it.
+    /// Entries of an exchange, unless one partition alone has more. Each takes both owners about a
+    /// microsecond, in which they do nothing else.
     static let mostEntries = 4096
+    /// While clients are served, exchanges are smaller, and for each entry a pause follows.
+    static let besideClients = (entries: 512, pause: Duration.microseconds(6))
     /// Bytes of records in one answer.
     static let pageBytes = 256 << 10
 

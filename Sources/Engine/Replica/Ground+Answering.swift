@@ -53,16 +53,16 @@ extension Ground {
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition
     ) -> ReadAnswer {
         let isRecovering = !isInSync(partition)
-        let settled = fenceTable[partition].stable
         // What all owners have settled since says more than an older eviction: it may have been a
         // newer value that they deleted.
         if record?.isTombstone ?? true, let limit = store.evictionLimit(of: key, partition),
-            limit >= record?.clock ?? settled, configuration.plantedBug != .forgottenEvictions
+            limit >= record?.clock ?? fenceTable[partition].stable,
+            configuration.plantedBug != .forgottenEvictions
         {
             return .evicted(upTo: limit, isRecovering: isRecovering)
         }
         guard let record else {
-            return .absent(settled: settled, isRecovering: isRecovering)
+            return .absent(settled: fenceTable[partition].stable, isRecovering: isRecovering)
         }
         // Who does not know the time cannot tell whether it has expired, and others must.
         if record.kind == .value, record.expiry != nil, !isSoleOwner, !time.isKnown {

@@ -7,24 +7,25 @@ extension Ground {
     /// Writes that another node coordinates. Those that are simply taken are answered together.
     mutating func onWrites(_ body: UnsafeRawBufferPointer, from peer: NodeID) -> Bool {
         guard let place = peers.position(of: peer) else { return true }
-        var arrived: [(id: UInt64, record: RecordView)] = []
-        var keys: [RecordStore.Prefetch] = []
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
         var offset = 0
         while offset + 8 < body.count {
             let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
             guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
-            arrived.append((body.word(at: offset), record))
-            keys.append(RecordStore.Prefetch(store.hash(of: record), isWrite: true))
+            let key = RecordStore.Prefetch(store.hash(of: record), for: .write)
+            batch.append(body.word(at: offset), key, bytes: rest)
             offset += 8 + record.size
         }
         guard offset == body.count else { return false }
-        for (index, (id, record)) in arrived.enumerated() {
-            store.prefetch(keys, before: index)
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: store)
+            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let answer =
                 clock.observe(record.clock, at: now.wall)
-                ? merge(record, keys[index].hash, expected: nil, ballot: nil)
+                ? merge(record, hash, expected: nil, ballot: nil)
                 : .refused(.clockSkew)
-            if answer == .accepted {
+            if case .accepted = answer {
                 peers.all[place].outbox.add(header(of: .written), .written, id)
             } else {
                 let body = WriteReplyMessage(answer).encoded()
@@ -40,8 +41,8 @@ extension Ground {
         _ body: UnsafeRawBufferPointer, wantingValues: Bool = false, from peer: NodeID
     ) -> Bool {
         guard let place = peers.position(of: peer) else { return true }
-        var arrived: [(id: UInt64, key: UnsafeRawBufferPointer)] = []
-        var keys: [RecordStore.Prefetch] = []
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
         var offset = 0
         while offset + 10 < body.count {
             let length = body.loadUnaligned(fromByteOffset: offset + 8, as: UInt16.self)
@@ -50,14 +51,13 @@ extension Ground {
             guard count > 0, end <= body.count else { return false }
             let key = UnsafeRawBufferPointer(rebasing: body[(offset + 10)..<end])
             let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
-            arrived.append((body.word(at: offset), key))
-            keys.append(RecordStore.Prefetch(hash, isWrite: false))
+            let wanted = RecordStore.Prefetch(hash, for: wantingValues ? .value : .version)
+            batch.append(body.word(at: offset), wanted, bytes: key)
             offset = end
         }
         guard offset == body.count else { return false }
-        for (index, (id, key)) in arrived.enumerated() {
-            store.prefetch(keys, before: index)
-            let hash = keys[index].hash
+        for index in batch.indices {
+            let (id, hash, key) = batch.item(index, in: store)
             guard isOwner(of: hash.partition) else {
                 let body = ReadReplyMessage(nil).encoded()
                 _ = send(.readReply, id, body, to: peer)

@@ -33,8 +33,8 @@ extension Ground {
     mutating func merge(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, ballot: Version?
     ) -> WriteCoordinator.Reply {
-        guard isOwner(of: record.partition) else { return .notOwner(epoch: topology?.epoch ?? 0) }
-        if record.clock <= fenceTable.fence(of: record.partition),
+        guard isOwner(of: hash.partition) else { return .notOwner(epoch: topology?.epoch ?? 0) }
+        if fenceTable.stops(record.clock, in: hash.partition),
             store.find(record.key, hash)?.version != record.version,
             configuration.plantedBug != .replayAfterPurge
         {
@@ -59,12 +59,12 @@ extension Ground {
             } else if promise != nil {
                 promises.took(record.version, of: hash)
             }
-            return isInSync(record.partition) ? .accepted : .held
+            return isInSync(hash.partition) ? .accepted : .held
         // What came over the operation's write is newer, and nothing else came in since it read.
         case .superseded where promise == record.version:
             promises.end(upTo: record.version, of: hash)
             store.noteOvertaken(record.version)
-            return isInSync(record.partition) ? .accepted : .held
+            return isInSync(hash.partition) ? .accepted : .held
         case .differing:
             reused(record)
             return .refused(.badRequest)

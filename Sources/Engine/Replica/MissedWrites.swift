@@ -71,6 +71,7 @@ extension Ground {
     /// have asked again, it was stopped, and what they have written meanwhile may still be on its
     /// way.
     mutating func advance(to next: Moment) {
+        guard next != now else { return }
         let longest = max(.milliseconds(150), min(Self.longestPause, timeouts.retry))
         let stoodStill = next.instant - now.instant >= longest
         now = next

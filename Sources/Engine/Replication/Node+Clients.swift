@@ -9,6 +9,7 @@ extension Node {
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, output: inout IOBuffer
     ) -> Bool {
         observe(header.clock)
+        ground.lastServed = ground.now.instant
         let kind: FrameKind
         let reply: [UInt8]
         switch FrameKind(rawValue: header.kind) {

@@ -74,3 +74,14 @@ package enum PeerKind: UInt8 {
     case reclaim = 86
     case reclaimReply = 87
 }
+
+extension PeerKind {
+    /// Such a frame is part of a read or write, for which mostly a client waits.
+    var servesClients: Bool {
+        switch self {
+        case .writes, .written, .reads, .gets, .versions, .values: true
+        case .write, .writeReply, .read, .readReply: true
+        default: false
+        }
+    }
+}

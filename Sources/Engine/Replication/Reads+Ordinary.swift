@@ -11,7 +11,7 @@ extension Reads {
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
         _ ground: inout Ground
     ) -> Bool {
-        guard ground.refusal(ofKey: key.count) == nil else { return false }
+        guard (1...Key.longest).contains(key.count) else { return false }
         var id = id
         id.line = KeyOrder.line(of: id.session, key.bytes)
         let level = level ?? ground.configuration.readConsistency
@@ -90,18 +90,25 @@ extension Reads {
     }
 
     /// The owner to ask next: its place among the owners, and among the peers.
+    ///
+    /// Among equally fast ones an owner asks the next one by id, whatever the key. So the
+    /// reads of a turn share one frame and end in their order, and the load stays even.
+    /// With eviction the preferred owner is asked, which has to see what is read (E1).
     private func nextOwner(
         for read: OrdinaryRead, _ ground: borrowing Ground
     ) -> (place: Int, peer: Int)? {
         var best: (place: Int, peer: Int)?
-        var lowest = Int.max
+        var lowest = (rank: Int.max, distance: UInt.max)
+        let asksSuccessor = read.isOwn && ground.limits.eviction != .s3fifo
         for place in 0..<ground.routes.ownerCount where !read.isAsked(place) {
             let peer = ground.routes.peer(ofOwner: place, in: read.hash.partition)
             guard peer >= 0, ground.peers.takesMany(at: peer),
                 read.isOwn || ground.peers.all[peer].protocolVersion >= ProtocolVersion.sendsValues
             else { continue }
             let rank = ground.peers.all[peer].route.rank(at: ground.now.instant)
-            if rank < lowest { (best, lowest) = ((place, peer), rank) }
+            // Peers before the successor wrap around, to the highest numbers.
+            let distance = asksSuccessor ? UInt(bitPattern: peer - ground.routes.successor) : 0
+            if (rank, distance) < lowest { (best, lowest) = ((place, peer), (rank, distance)) }
         }
         return best
     }
@@ -138,13 +145,14 @@ extension Reads {
         _ body: UnsafeRawBufferPointer, from owner: NodeID, _ ground: inout Ground
     ) -> Bool {
         guard body.count % 24 == 0 else { return false }
-        var complete: [UInt64] = []
-        var keys: [RecordStore.Prefetch] = []
+        let peer = ground.peers.position(of: owner)
+        var complete = ground.spareBatch.take()
+        defer { ground.spareBatch = complete }
         for offset in stride(from: 0, to: body.count, by: 24) {
             let id = body.word(at: offset)
             guard let index = ordinary.index(of: id) else { continue }
             if offset == 0 { noteAnswer(of: owner, to: index, &ground) }
-            guard note(body.version(at: offset + 8), of: index, from: owner, &ground) else {
+            guard note(body.version(at: offset + 8), of: index, from: peer, &ground) else {
                 resume(index, &ground)
                 continue
             }
@@ -153,11 +161,10 @@ extension Reads {
                 finish(index, &ground)
                 continue
             }
-            complete.append(id)
-            keys.append(RecordStore.Prefetch(ordinary[index].hash, isWrite: false))
+            complete.append(id, RecordStore.Prefetch(ordinary[index].hash, for: .value))
         }
-        for (index, id) in complete.enumerated() {
-            ground.store.prefetch(keys, before: index)
+        for index in complete.indices {
+            let id = complete.item(index, in: ground.store).id
             if let index = ordinary.index(of: id) { finish(index, &ground) }
         }
         return true
@@ -167,6 +174,7 @@ extension Reads {
     mutating func onValues(
         _ body: UnsafeRawBufferPointer, from owner: NodeID, _ ground: inout Ground
     ) -> Bool {
+        let peer = ground.peers.position(of: owner)
         var offset = 0
         while offset + 8 < body.count {
             let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
@@ -177,8 +185,8 @@ extension Reads {
             guard let index = ordinary.index(of: id) else { continue }
             if isFirst { noteAnswer(of: owner, to: index, &ground) }
             noteValue(of: record.valueLength)
-            guard !record.isTombstone, record.key.elementsEqual(key(of: index)),
-                note(record.version, of: index, from: owner, &ground)
+            guard !record.isTombstone, record.hasKey(key(of: index)),
+                note(record.version, of: index, from: peer, &ground)
             else {
                 resume(index, &ground)
                 continue
@@ -199,13 +207,15 @@ extension Reads {
     }
 
     /// False when the read must begin anew.
+    ///
+    /// - Parameter peer: the place among the peers of the owner that has answered.
     private mutating func note(
-        _ version: Version, of index: Int, from owner: NodeID, _ ground: inout Ground
+        _ version: Version, of index: Int, from peer: Int?, _ ground: inout Ground
     ) -> Bool {
         // Late, because this node was stopped: what the owner said may be lost by now.
         guard ground.now.instant < ordinary[index].deadline,
             ground.clock.observe(version.clock, at: ground.now.wall),
-            let peer = ground.peers.position(of: owner),
+            let peer,
             let place = ground.routes.owner(of: ordinary[index].hash.partition, atPeer: peer)
         else { return false }
         return ordinary[index].note(version, by: place)

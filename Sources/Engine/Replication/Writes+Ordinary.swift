@@ -13,17 +13,16 @@ extension Writes {
     /// happened.
     mutating func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
-        level: Consistency?, _ id: RequestID, _ ground: inout Ground
+        expiry: WallTime?, level: Consistency?, _ id: RequestID, _ ground: inout Ground
     ) -> Bool {
-        guard (level ?? ground.configuration.writeConsistency) == .quorum, ground.time.isKnown,
-            !ground.time.error.isWrongClock, ground.refusal(ofKey: key.count) == nil,
-            ground.refusal(ofValue: value.count) == nil
+        guard (level ?? ground.configuration.writeConsistency) == .quorum, ground.time.mayStamp,
+            (1...Key.longest).contains(key.count), value.count <= ground.limits.value
         else { return false }
         var id = id
         id.line = KeyOrder.line(of: id.session, key.bytes)
         guard ground.order.isFree(id.line) else { return false }
         let source = RecordWriter.Source(
-            key: key, version: .zero, kind: .value, expiry: nil, contentType: .bytes,
+            key: key, version: .zero, kind: .value, expiry: expiry, contentType: .bytes,
             partition: hash.partition, value: value)
         let end = ground.endOfOperation
         guard begin(source, hash, id, until: end, isPlain: true, &ground) else { return false }
@@ -101,8 +100,8 @@ extension Writes {
     ) -> Bool {
         guard body.count % 8 == 0 else { return false }
         let peer = ground.peers.position(of: owner)
-        var complete: [UInt64] = []
-        var keys: [RecordStore.Prefetch] = []
+        var complete = ground.spareBatch.take()
+        defer { ground.spareBatch = complete }
         for offset in stride(from: 0, to: body.count, by: 8) {
             let id = body.word(at: offset)
             guard let index = ordinary.index(of: id) else {
@@ -117,11 +116,10 @@ extension Writes {
             }
             if offset == 0 { ground.noteAnswer(of: owner, after: ground.now.instant - write.began) }
             guard let peer, note(peer, has: index, &ground) else { continue }
-            complete.append(id)
-            keys.append(RecordStore.Prefetch(write.hash, isWrite: true))
+            complete.append(id, RecordStore.Prefetch(write.hash, for: .write))
         }
-        for (index, id) in complete.enumerated() {
-            ground.store.prefetch(keys, before: index)
+        for index in complete.indices {
+            let id = complete.item(index, in: ground.store).id
             finish(id, &ground)
         }
         return true
@@ -145,7 +143,7 @@ extension Writes {
         if write.isOwn {
             let record = RecordView(start: ordinary.start(of: index))
             let answer = ground.mergeOwn(record, write.hash)
-            guard answer == .accepted else {
+            guard case .accepted = answer else {
                 resume(index, isKeptBack: false, &ground)
                 onWriteReply(answer, of: id, from: ground.id, &ground)
                 return

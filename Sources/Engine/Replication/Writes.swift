@@ -277,7 +277,7 @@ struct Writes: ~Copyable {
         for owner in missing where !write.coordinator.hasHeard(of: owner) {
             ground.noteSilence(of: owner)
         }
-        let waiting = missing.filter { ground.peers[$0]?.outbox.isHeld != true }
+        let waiting = missing.filter { !ground.peers.isHeld($0) }
         send(id, to: waiting, isFirst: false, &ground)
     }
 

@@ -82,6 +82,9 @@ struct KeyOrder {
         ready.append(line)
     }
 
+    /// Some request that has waited may begin.
+    var hasReady: Bool { !ready.isEmpty }
+
     /// The next request that may begin, and the newest version that was written before it.
     mutating func takeReady() -> (waiting: Waiting, after: Version)? {
         guard let line = ready.popLast(), let index = lines.index(forKey: line),

@@ -15,9 +15,11 @@ extension Node {
     /// happened.
     package mutating func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
-        level: Consistency?, _ id: RequestID
+        expiry: WallTime?, level: Consistency?, _ id: RequestID
     ) -> Bool {
-        hasRoom && writes.begin(setting: key, hash, to: value, level: level, id, &ground)
+        hasRoom
+            && writes.begin(
+                setting: key, hash, to: value, expiry: expiry, level: level, id, &ground)
     }
 
     /// Does what a client wants done to several keys in one step. The reply comes as `.operated`,

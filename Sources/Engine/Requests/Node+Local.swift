@@ -37,6 +37,13 @@ extension Node {
             && ground.isOwner(of: partition) && ground.isInSync(partition)
     }
 
+    /// Whether GET or SET looks at the store at once, so that prefetching pays. Otherwise
+    /// that happens when other owners have answered.
+    package func usesStoreAtOnce(readingAt level: Consistency?) -> Bool {
+        ground.routes.ownerCount <= 1 || ground.store.hasLongRecords
+            || (level ?? ground.configuration.readConsistency) == .one
+    }
+
     package enum LocalWrite {
         case written
         case overloaded
@@ -78,8 +85,7 @@ extension Node {
         value: UnsafeRawBufferPointer, expiry: WallTime?
     ) -> LocalWrite {
         guard ground.hasSingleCopies, ground.isOwner(of: partition), ground.isInSync(partition),
-            ground.time.isKnown, !ground.time.error.isWrongClock,
-            value.count <= Writes.longestOrdinary
+            ground.time.mayStamp, value.count <= Writes.longestOrdinary
         else { return .needsOthers }
         let source = RecordWriter.Source(
             key: key, version: ground.clock.next(at: ground.now.wall), kind: .value,

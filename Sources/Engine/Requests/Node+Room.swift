@@ -19,8 +19,10 @@ extension Node {
     }
 
     /// Bytes that a read of the key will bring, as far as this node can tell: others may have a
-    /// newer value, and of keys that it does not own it guesses.
+    /// newer value, and of keys that it does not own it guesses. While all values are short, none
+    /// is looked up: the bounds on the number of requests are enough for those.
     package func expectedBytes(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Int {
+        if !ground.store.hasLongRecords, ground.isOwner(of: hash.partition) { return 0 }
         if let record = ground.store.find(key, hash) { return record.valueLength }
         return ground.isOwner(of: hash.partition) ? 0 : max(reads.usualValue, Self.leastForeign)
     }

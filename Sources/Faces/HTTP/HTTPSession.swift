@@ -28,7 +28,6 @@ package struct HTTPSession {
 
     package mutating func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
     {
-        node.now = node.now
         proceed(&node, &output)
         while wantsInput, grep == nil, output.count < RESPSession.pauseOutput {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
@@ -81,7 +80,6 @@ extension HTTPSession {
     package mutating func deliver(
         _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
-        node.now = node.now
         guard number == lastNumber, grep?.isWaiting == true else { return }
         switch response {
         case .hits(let batch): grep?.take(batch, now: node.now.instant)

@@ -94,6 +94,9 @@ package final class Connection {
 
     deinit { close() }
 
+    /// The connection has been made, and is not closed.
+    package var isEstablished: Bool { descriptor >= 0 && !isConnecting }
+
     /// Fails once something that was sent is not confirmed for so long. Without this the kernel
     /// sends it again ever more rarely, so that a connection stays dead long after the network is
     /// well again.

@@ -1,4 +1,5 @@
 import CLinux
+import GrepvineDistCore
 
 /// What to be told about.
 package struct Interest: OptionSet, Hashable, Sendable {
@@ -80,8 +81,7 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     }
 
     private static func nanoseconds(_ timeout: Duration, isExact: Bool) -> Int64 {
-        let (seconds, attoseconds) = min(max(timeout, .zero), .seconds(1_000_000)).components
-        let nanoseconds = seconds * 1_000_000_000 + attoseconds / 1_000_000_000
+        let nanoseconds = min(max(timeout.wholeNanoseconds, 0), 1_000_000_000_000_000)
         return isExact ? nanoseconds : (nanoseconds + 999_999) / 1_000_000 * 1_000_000
     }
 }

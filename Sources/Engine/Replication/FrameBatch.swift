@@ -1,0 +1,38 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// The reads or writes of one frame, gathered so that their records are fetched from memory
+/// together. One batch is used again and again, so that no frame allocates.
+struct FrameBatch {
+    private var items: [(id: UInt64, bytes: UnsafeRawBufferPointer)] = []
+    private var keys: [RecordStore.Prefetch] = []
+
+    var indices: Range<Int> { items.indices }
+
+    /// - Parameter bytes: the key or record in the frame, if it has one.
+    mutating func append(
+        _ id: UInt64, _ key: RecordStore.Prefetch,
+        bytes: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
+    ) {
+        items.append((id, bytes))
+        keys.append(key)
+    }
+
+    /// An item whose record is on its way from memory. Ask for them in their order.
+    func item(
+        _ index: Int, in store: borrowing RecordStore
+    ) -> (id: UInt64, hash: KeyHash, bytes: UnsafeRawBufferPointer) {
+        store.prefetch(keys, before: index)
+        return (items[index].id, keys[index].hash, items[index].bytes)
+    }
+
+    /// An empty batch with the memory of this one; put it back afterwards.
+    mutating func take() -> FrameBatch {
+        var batch = FrameBatch()
+        swap(&batch, &self)
+        let isUsual = batch.items.capacity < 1 << 14
+        batch.items.removeAll(keepingCapacity: isUsual)
+        batch.keys.removeAll(keepingCapacity: isUsual)
+        return batch
+    }
+}

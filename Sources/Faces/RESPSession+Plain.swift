@@ -1,0 +1,125 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+import GrepvineTransport
+
+/// GET, and SET with or without a lifetime: most of what a cache is asked. They bypass the table of
+/// commands and allocate nothing. Whatever is unusual about them, errors too, is left to the table.
+extension RESPSession {
+    /// Names of commands and options as `packed` gives them.
+    static let get: UInt64 = 0x67_65_74
+    static let set: UInt64 = 0x73_65_74
+    static let setex: UInt64 = 0x73_65_74_65_78
+    private static let ex: UInt64 = 0x65_78
+    private static let px: UInt64 = 0x70_78
+
+    private static let getNumber = RESPCommandSpec.number(of: "get")
+    private static let setNumber = RESPCommandSpec.number(of: "set")
+    private static let setexNumber = RESPCommandSpec.number(of: "setex")
+
+    private struct PlainSet {
+        /// The command's row in `RESPCommandSpec.table`.
+        let number: Int
+        let value: UnsafeRawBufferPointer
+        var expiry: WallTime?
+    }
+
+    /// False when the command is one for the table; then nothing has happened.
+    @inline(__always)
+    func executePlain(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
+        if parsed.name == Self.get, parsed.command.count == 2 {
+            if queue.isEmpty, get(parsed, node: &node, output: &output) { return true }
+            return begin(get: parsed, node: &node)
+        }
+        guard let write = plainSet(parsed) else { return false }
+        if queue.isEmpty, set(write, parsed, node: &node, output: &output) { return true }
+        return begin(write, parsed, node: &node)
+    }
+
+    @inline(__always)
+    private func plainSet(_ parsed: Parsed) -> PlainSet? {
+        let command = parsed.command
+        switch (parsed.name, command.count) {
+        case (Self.set, 3): return PlainSet(number: Self.setNumber, value: decoder[command, 2])
+        case (Self.set, 5):
+            let option = Self.packed(decoder[command, 3])
+            guard option == Self.ex || option == Self.px,
+                let end = expiry(decoder[command, 4], option == Self.ex ? .seconds : .milliseconds)
+            else { return nil }
+            return PlainSet(number: Self.setNumber, value: decoder[command, 2], expiry: end)
+        case (Self.setex, 4):
+            guard let end = expiry(decoder[command, 2], .seconds) else { return nil }
+            return PlainSet(number: Self.setexNumber, value: decoder[command, 3], expiry: end)
+        default: return nil
+        }
+    }
+
+    /// When a lifetime ends; nil unless it is a positive number.
+    private func expiry(_ lifetime: UnsafeRawBufferPointer, _ form: ExpiryForm) -> WallTime? {
+        form.time(lifetime, now: lastMoment.wall).flatMap { $0 > lastMoment.wall ? $0 : nil }
+    }
+
+    /// Answers a GET if this node's word is enough.
+    private func get(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
+        let key = decoder[parsed.command, 1]
+        switch node.readLocally(key, parsed.partition, parsed.hash, level: readLevel) {
+        case .needsOthers: return false
+        case .absent: output.appendNull(version)
+        case .value(let record) where record.contentType.isCollection:
+            output.appendError(Self.wrongType)
+        case .value(let record): output.appendBulk(record.value)
+        }
+        note(Self.getNumber)
+        return true
+    }
+
+    /// Asks the other owners of the key, too. False when it must go the long way.
+    private func begin(get parsed: Parsed, node: inout Node) -> Bool {
+        let key = decoder[parsed.command, 1]
+        guard queue.hasRoom, !node.redirects(parsed.partition),
+            node.begin(
+                getting: key, parsed.hash, level: readLevel,
+                RequestID(session: id, number: queue.next))
+        else { return false }
+        let size = node.expectedBytes(key, parsed.hash)
+        enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
+        return true
+    }
+
+    /// Answers a SET if this node is the only owner of the key.
+    @inline(__always)
+    private func set(
+        _ write: PlainSet, _ parsed: Parsed, node: inout Node, output: inout IOBuffer
+    ) -> Bool {
+        switch node.writeLocally(
+            decoder[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
+            expiry: write.expiry, level: writeLevel)
+        {
+        case .needsOthers: return false
+        case .overloaded: output.appendError(Self.noRoom(node))
+        case .written:
+            note(write.number)
+            output.appendOK()
+        }
+        return true
+    }
+
+    /// Sends a SET to the other owners of the key. False when it must go the long way.
+    private func begin(_ write: PlainSet, _ parsed: Parsed, node: inout Node) -> Bool {
+        guard queue.hasRoom, !node.redirects(parsed.partition),
+            node.begin(
+                setting: decoder[parsed.command, 1], parsed.hash, to: write.value,
+                expiry: write.expiry, level: writeLevel, RequestID(session: id, number: queue.next))
+        else { return false }
+        enqueue(parsed.command, write.number, .ok, size: write.value.count, node: &node)
+        return true
+    }
+
+    private func enqueue(
+        _ command: RESPCommand, _ number: Int, _ form: RESPForm, size: Int, node: inout Node
+    ) {
+        note(number)
+        queue.append(form, version, size: size)
+        queue.note(AskedCommand(number, decoder.arguments(of: command), at: node.now.instant))
+    }
+}

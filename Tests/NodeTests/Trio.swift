@@ -1,0 +1,105 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+@testable import GrepvineEngine
+
+/// Three owners of everything. Their frames arrive when they are told to.
+final class Trio {
+    let nodes: [TestNode]
+    /// The Redis face of the first one.
+    let face: TestFace
+    /// Nothing arrives there.
+    var deaf: Set<Int> = []
+    /// Frames on this way wait in their outbox.
+    var delayed: (from: Int, to: Int)?
+
+    private static let ids = (1...3).map { NodeID(high: UInt64($0), low: 1) }
+
+    /// - Parameter owners: how many of them own each key; the first one comes last.
+    init(owners: Int = 3, _ configure: (inout NodeConfiguration) -> Void = { _ in }) {
+        nodes = Self.ids.map { id in TestNode(id: id, configure) }
+        face = TestFace(nodes[0])
+        let members = Self.ids.map { id in
+            Member(
+                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                bootEpoch: 7)
+        }
+        for test in nodes {
+            test.node.ground.topology = Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: owners,
+                members: members,
+                ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
+            test.node.ground.isSoleOwner = false
+            test.node.updatePeers()
+            test.node.ground.store.rememberPast(after: HybridClock(rawValue: 0))
+            for id in Self.ids where id != test.node.id {
+                test.node.handle(
+                    .linkUp(id, protocolVersion: ProtocolVersion.sendsValues), at: test.now)
+            }
+            test.learnTime()
+        }
+        _ = exchange()
+    }
+
+    /// Frames go to and fro until there are none. Returns how many there were of each kind.
+    func exchange() -> [PeerKind: Int] {
+        var counts: [PeerKind: Int] = [:]
+        var hasMoved = true
+        while hasMoved {
+            hasMoved = false
+            for (index, test) in nodes.enumerated() {
+                for peer in test.node.peers.all where !peer.outbox.isEmpty {
+                    let target = Int(peer.id.high) - 1
+                    if let delayed, delayed == (index, target) { continue }
+                    hasMoved = true
+                    var frames: [UInt8] = []
+                    peer.outbox.drain { frames = Array($0) }
+                    if deaf.contains(target) || deaf.contains(index) { continue }
+                    for (kind, count) in deliver(frames, from: test.node.id, to: nodes[target]) {
+                        counts[kind, default: 0] += count
+                    }
+                }
+            }
+        }
+        return counts
+    }
+
+    private func deliver(
+        _ frames: [UInt8], from sender: NodeID, to test: TestNode
+    ) -> [PeerKind: Int] {
+        var counts: [PeerKind: Int] = [:]
+        frames.withUnsafeBytes { bytes in
+            var rest = bytes
+            while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
+                if let kind = PeerKind(rawValue: header.kind) { counts[kind, default: 0] += 1 }
+                test.node.handle(.frame(header, body: body, from: sender), at: test.now)
+                rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+            }
+        }
+        return counts
+    }
+
+    /// Sends commands at once, and gives back all replies.
+    func call(_ commands: [[String]]) -> (reply: String, frames: [PeerKind: Int]) {
+        var reply = face.send(commands.flatMap { TestFace.command($0) })
+        var frames: [PeerKind: Int] = [:]
+        // What one command began may let others begin.
+        for _ in 0..<4 {
+            frames.merge(exchange(), uniquingKeysWith: +)
+            reply += face.proceed()
+        }
+        return (reply, frames)
+    }
+
+    func advance(_ time: Duration) { for test in nodes { test.advance(time) } }
+
+    /// What a node has of a key by itself.
+    func value(of key: String, at index: Int) -> String? {
+        let key = Key(key)
+        return key.bytes.withUnsafeBytes { bytes in
+            let hash = nodes[index].node.store.hash(of: bytes, partition: Partition(of: key))
+            return nodes[index].node.store.find(bytes, hash)?.record.value
+        }.map { String(decoding: $0, as: UTF8.self) }
+    }
+}
