@@ -8,10 +8,6 @@ BENCH_FLAGS ?=
 # Where the large tree for grep is, or will be.
 CORPUS ?= corpus
 TEST_FLAGS ?=
-# Suites that try thousands of cases, or many megabytes: a minute is too short for them.
-THOROUGH = SearchIndexTests SearchRunsTests SearchTreeTests GrepBudgetTests GrepPagesTests \
-	RESPGrepTests LongListTests LongTableTests ScriptTests HTTPSessionTests CrashPointTests \
-	DeleteMatrixTests PartitionTests Hostile Fuzz
 # Where `make install` puts things.
 PREFIX ?= /usr/local
 
@@ -48,10 +44,9 @@ release: deps ## build the optimised binary, and nothing that it does not need
 install: release ## put the binary, its manual page and completions below PREFIX
 	Scripts/install.sh "$(RELEASED)/grepvine" "$(DESTDIR)$(PREFIX)"
 
-quick: build ## a thousand tests in less than a minute
-	Scripts/test.sh $(SWIFT) test $(BUILD_FLAGS) --skip-build --skip ClusterTests \
-		--skip SimulationTests --skip Ripgrep --skip GrepPrinter \
-		$(addprefix --skip ,$(THOROUGH)) $(TEST_FLAGS)
+quick: build ## most tests, in less than a minute
+	@Scripts/test.sh $(SWIFT) test $(BUILD_FLAGS) --skip-build \
+		--skip "$$(grep '^[A-Z]' Tests/thorough.txt | paste -s -d '|')" $(TEST_FLAGS)
 
 test: deps ## all tests, of optimised code
 	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
