@@ -66,7 +66,7 @@ sim: deps ## simulate clusters: make sim SEEDS=17 replays one seed
 check: lint test sim ## everything that CI does
 
 announce:
-	@test -x .build/release/grepvine || echo "This builds first, which takes five to eight" \
+	@test -x .build/release/grepvine || echo "This builds first, which takes five to ten" \
 		"minutes on two cores; the demo itself takes half a minute."
 
 demo: announce release ## three nodes, real documents, one node killed
