@@ -6,8 +6,8 @@ struct FakeCluster {
     let nodes: [FakeNode]
 
     /// By default each node answers reads with its name and accepts writes.
-    init(_ count: Int, replicas: Int = 1) throws {
-        nodes = try (1...count).map { try FakeNode($0) }
+    init(_ count: Int, replicas: Int = 1, host: String = FakeNode.unusedHost()) throws {
+        nodes = try (1...count).map { try FakeNode($0, host: host) }
         let topology = topology(epoch: 1, replicas: replicas)
         for node in nodes { node.onRequest(Self.script(node, topology)) }
     }
@@ -70,10 +70,8 @@ struct FakeCluster {
             mayBeStale: false)
     }
 
-    /// An address where nobody listens.
-    static func deadAddress() throws -> Address {
-        try Listener(Address(host: "127.0.0.1", port: 0)).local.address
-    }
+    /// An address where nobody listens: the system never hands out port 1.
+    static func deadAddress() -> Address { Address(host: FakeNode.unusedHost(), port: 1) }
 }
 
 extension FakeNode.Exchange {

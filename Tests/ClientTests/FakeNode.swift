@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import Synchronization
 
 /// A scripted node on a real loopback socket, in a thread of its own.
 final class FakeNode: @unchecked Sendable {
@@ -86,14 +87,24 @@ final class FakeNode: @unchecked Sendable {
     private var connections: [UInt64: Connection] = [:]
     private var lastConnection: UInt64 = 1
 
+    private static let hostsUsed = Atomic(0)
+
+    /// A loopback address that no other test has. The system hands the port of a stopped node to
+    /// the next listener, and on a shared address clients would then reach another test's node.
+    static func unusedHost() -> String {
+        let number = hostsUsed.add(1, ordering: .relaxed).newValue
+        return "127.77.\(number / 250).\(1 + number % 250)"
+    }
+
     init(
-        _ number: Int, cluster: String = "vines", clusterID: NodeID = NodeID(high: 9, low: 9)
+        _ number: Int, cluster: String = "vines", clusterID: NodeID = NodeID(high: 9, low: 9),
+        host: String = FakeNode.unusedHost()
     ) throws {
         id = NodeID(high: 0, low: UInt64(number))
         name = "n\(number)"
         self.cluster = cluster
         self.clusterID = clusterID
-        let listener = try Listener(Address(host: "127.0.0.1", port: 0))
+        let listener = try Listener(Address(host: host, port: 0))
         self.listener = listener
         address = listener.local.address
         wakeup = try Wakeup()

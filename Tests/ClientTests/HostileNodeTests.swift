@@ -125,7 +125,7 @@ struct HostileNodeTests {
 
     @Test("when nobody can be reached, the failure names everybody and why")
     func nobody() async throws {
-        let seeds = [try FakeCluster.deadAddress(), try FakeCluster.deadAddress()]
+        let seeds = [FakeCluster.deadAddress(), FakeCluster.deadAddress()]
         try await withClient(ClientConfiguration(seeds: seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .unreachable)

@@ -21,9 +21,7 @@ struct OwnerClusterTests {
                 configuration.node.cluster = "fan-out"
                 configuration.node.expected = 3
                 // The first waits for the others, at an address where nobody is.
-                configuration.node.seeds = [
-                    try servers.first?.address ?? FakeCluster.deadAddress()
-                ]
+                configuration.node.seeds = [servers.first?.address ?? FakeCluster.deadAddress()]
                 configuration.node.limits.value = 1000
                 configuration.node.use(gossipPreset: "local")
                 let log = LogWriter(node: "n\(number)", minimum: .error)

@@ -8,7 +8,7 @@ struct RoutingTests {
     func secondSeed() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let seeds = [try FakeCluster.deadAddress(), cluster.nodes[0].address]
+        let seeds = [FakeCluster.deadAddress(), cluster.nodes[0].address]
         try await withClient(ClientConfiguration(seeds: seeds)) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")
@@ -17,7 +17,7 @@ struct RoutingTests {
 
     @Test("a seed may be a name")
     func namedSeed() async throws {
-        let cluster = try FakeCluster(1)
+        let cluster = try FakeCluster(1, host: "127.0.0.1")
         defer { cluster.stop() }
         let seed = Address(host: "localhost", port: cluster.nodes[0].address.port)
         try await withClient(ClientConfiguration(seeds: [seed])) { client in

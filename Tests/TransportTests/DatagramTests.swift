@@ -52,7 +52,8 @@ import Testing
 
     @Test("UDP may use the port that TCP listens on; a second UDP socket may not")
     func samePort() throws {
-        let listener = try Listener(Address(host: "127.0.0.1", port: 0))
+        // An address of its own, so that no other test holds this port for UDP.
+        let listener = try Listener(Address(host: "127.78.0.1", port: 0))
         let datagrams = try DatagramSocket(listener.local.address)
         #expect(datagrams.local.port == listener.local.port)
         let error = #expect(throws: SocketError.self) {

@@ -163,7 +163,7 @@ final class Loopback {
 
     @Test("a refused connection is a typed error that names the peer")
     func refused() throws {
-        let address = try Listener(Address(host: "127.0.0.1", port: 0)).local
+        let address = try #require(SocketAddress(Address(host: "127.0.0.1", port: 1)))
         let error = #expect(throws: SocketError.self) {
             let connection = try Connection(to: address)
             let poller = try Poller()
