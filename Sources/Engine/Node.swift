@@ -44,23 +44,15 @@ package struct Node: ~Copyable {
     var clocks = Clocks()
     /// The keys that gossip is sealed with (S6).
     var keyring = Keyrings()
-
-    // What belongs to no part.
-
-    /// For ids of new clusters, and the seed of a later life of this node.
-    var generator: SeededGenerator
     /// How a node without a topology comes to one (P5).
-    var formation = Formation()
+    var formation: Formation
     /// Which datagrams are listened to (S6).
     package internal(set) var gossipGuard: GossipGuard
-    /// Gossip that is turned away is logged once in a while, so that nobody can flood the log.
-    var refusals = LogLimiter<Refusal>()
     /// Whether the memory limit keeps this node from taking writes.
     var memory = MemoryWatch()
     /// Scripts by the hash that clients name them by.
     package var scripts = ScriptCache()
-    /// For every peer whose frames are compressed: bodies are made one after the other.
-    let compressor = BodyCompressor()
+
     /// The next request may be about the same key: operations wait for it, to be done in one step.
     package var isGathering = false
     private var nextUpkeep = Instant.start
@@ -83,7 +75,7 @@ package struct Node: ~Copyable {
                 evictionsRemembered: configuration.limits.evictionsRemembered,
                 seed: generator.next()))
         let timeouts = configuration.timeouts
-        self.generator = SeededGenerator(seed: generator.next())
+        formation = Formation(generator: SeededGenerator(seed: generator.next()))
         recovery = Recovery(settled: now.instant + timeouts.operation + timeouts.retry)
         let firstID = generator.next() >> 8
         let gossip = Membership(
@@ -119,9 +111,13 @@ package struct Node: ~Copyable {
         case .frame(let header, let body, let peer):
             onFrame(header, body, from: peer)
         case .datagram(let bytes, let address):
-            onDatagram(bytes, from: address)
-        case .opened(let datagram, let address): onOpened(datagram, from: address)
-        case .unopened(let datagram, let address): onUnopened(datagram, from: address)
+            guard gossipGuard.admits(bytes, from: address, &ground) else { break }
+            gossiped { $0.receive(bytes, from: address, now: $1, into: &$2) }
+        case .opened(let opened, let address):
+            guard let datagram = gossipGuard.admit(opened, from: address, &ground) else { break }
+            gossiped { $0.receive(datagram, size: opened.size, from: address, now: $1, into: &$2) }
+        case .unopened(let datagram, let address):
+            gossipGuard.onUnopened(datagram, from: address, &ground)
         case .keyring(let event): keyring.onKeyring(event, &ground)
         case .linkUp(let peer, let version): linkUp(peer, speaking: version)
         case .linkDown(let peer): linkDown(peer)
@@ -133,7 +129,7 @@ package struct Node: ~Copyable {
             publishing.subscriptions.removeAll(of: session)
         case .resolved(let name, let addresses):
             gossiped { $0.resolved(name, to: addresses, now: $1, into: &$2) }
-        case .inquired(let findings): inquired(findings)
+        case .inquired(let findings): formation.onInquired(findings, &ground)
         case .dataPlane(let isHealthy):
             gossiped { membership, now, _ in membership.update(isHealthy: isHealthy, now: now) }
         case .leaving: gossiped { $0.leave(now: $1, into: &$2) }
@@ -187,13 +183,14 @@ package struct Node: ~Copyable {
         case .silent(let owner): gossiped { $0.suspect(owner, now: $1, into: &$2) }
         case .lost:
             recovery.goOn(&ground)
-            updateMetadata()
+            formation.updateMetadata(&ground)
         case .forgot(let partition):
             recovery.restart(partition)
             recovery.goOn(&ground)
         case .flushed(let number, let peer): flushes.flushed(number, for: peer, &ground)
-        case .metadata: updateMetadata()
-        case .grep(let letter): greps.onLetter(letter, &ground)
+        case .metadata: formation.updateMetadata(&ground)
+        case .message(let message, let envelope): message.deliver(envelope, to: &self)
+        case .searchLost(let search): greps.fail(search: search, &ground)
         case .read(let order):
             reads.read(
                 order.key, level: .quorum, atLeast: order.atLeast, ballot: order.ballot,
@@ -252,8 +249,8 @@ package struct Node: ~Copyable {
             storeUpkeep.begin(&ground)
             ground.noteClock()
             indexing.look(&ground)
-            watchMemory()
-            considerAdmitting()
+            memory.watch(&ground)
+            if let larger = formation.considerAdmitting(&ground) { adopt(larger) }
             hints.tend(&ground)
             passOn()
             ground.noteIsolation()

@@ -21,7 +21,7 @@ package struct LinkSession {
     package func greet(node: borrowing Node, output: inout IOBuffer) {
         let header = FrameHeader(
             kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.ground.topology?.epoch ?? 0)
-        output.appendFrame(header, body: node.hello().encoded())
+        output.appendFrame(header, body: node.ground.hello().encoded())
     }
 
     package mutating func receive(_ input: inout IOBuffer, node: inout Node) {
@@ -31,7 +31,7 @@ package struct LinkSession {
         case .welcome: welcome(body, node: &node)
         case .refused:
             if let refused = try? Refused(decoding: body) {
-                node.refused(by: peer, refused.failure)
+                node.ground.refused(by: peer, refused.failure)
             }
             state = .over
         default: state = .over

@@ -21,7 +21,9 @@ extension RESPSession {
         else { return false }
         prepared = gather(input.readable, node)
         // Of a longer batch `gather` has begun to fetch everything by itself.
-        if batch.count == 1, node.usesStoreAtOnce(readingAt: readLevel), let hash = hashes.first {
+        if batch.count == 1, node.ground.usesStoreAtOnce(readingAt: readLevel),
+            let hash = hashes.first
+        {
             prefetches.append(hash)
         }
         return true
@@ -80,7 +82,7 @@ extension RESPSession {
                 if isInline, !batch.isEmpty { break gathering }
             }
         }
-        if batch.count > 1, node.usesStoreAtOnce(readingAt: readLevel) {
+        if batch.count > 1, node.ground.usesStoreAtOnce(readingAt: readLevel) {
             hashes.withUnsafeBufferPointer { node.ground.store.prefetch($0) }
         }
         return gathered

@@ -178,7 +178,7 @@ package struct RPCSession {
             state = .over
             return
         }
-        switch node.greet(hello, from: address) {
+        switch node.ground.greet(hello, from: address) {
         case .success(let welcome):
             let reply = FrameHeader(
                 kind: FrameKind.welcome.rawValue, requestID: header.requestID,

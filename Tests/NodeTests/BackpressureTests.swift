@@ -36,7 +36,7 @@ struct BackpressureTests {
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 2,
             members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
         test.node.ground.isSoleOwner = false
-        test.node.updatePeers()
+        test.node.ground.updatePeers()
         test.node.handle(.linkUp(Self.other), at: test.now)
         _ = questions(.read)
     }

@@ -10,7 +10,7 @@ struct ClockTests {
     func lateAnswer() {
         let test = TestNode()
         let peer = NodeID(high: 2, low: 1)
-        let early = ClockMessage(
+        let early = ClockReplyMessage(
             ClusterTime.Reading(wall: test.now.wall, believed: test.now.wall))
         func answer(to number: UInt64) -> Duration? {
             test.change {

@@ -37,7 +37,7 @@ final class AskedCluster {
                 (0..<replicas).map { UInt16((partition / 64 + $0) % 3) }
             })
         test.node.ground.isSoleOwner = false
-        test.node.updatePeers()
+        test.node.ground.updatePeers()
         for index in 1...2 {
             start(index, at: "10.0.0.\(index + 1)", respPort: UInt16(7001 + index))
         }

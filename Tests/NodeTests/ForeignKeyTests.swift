@@ -25,7 +25,7 @@ struct ForeignKeyTests {
         _ = TestFace(test).call("SET", "k", "mine")
         test.node.ground.topology = Self.topology(Self.epoch)
         test.node.ground.isSoleOwner = false
-        test.node.updatePeers()
+        test.node.ground.updatePeers()
         for owner in Self.owners { test.node.handle(.linkUp(owner), at: test.now) }
         _ = sent(.write)
     }

@@ -166,13 +166,13 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "watermarkReply",
             samples: [0, 77, .max].map {
-                WatermarkMessage(HybridClock(rawValue: $0)).encoded()
+                WatermarkReplyMessage(HybridClock(rawValue: $0)).encoded()
             }
-        ) { WatermarkMessage(decoding: $0)?.encoded() },
+        ) { WatermarkReplyMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "prepare",
-            samples: [RoundMessage(partitions.elements[3], version.clock).encoded()]
-        ) { RoundMessage(decoding: $0)?.encoded() },
+            samples: [PrepareMessage(partitions.elements[3], version.clock).encoded()]
+        ) { PrepareMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "prepared",
             samples: [PreparedMessage(nil).encoded(), PreparedMessage(digest).encoded()]
@@ -326,6 +326,11 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
 @Suite("Messages between nodes")
 struct MessageTests {
+    @Test("each kind of frame goes to the type that is sent under its number")
+    func kinds() {
+        for kind in PeerKind.allCases { #expect(kind.message.kind == kind) }
+    }
+
     @Test("what is encoded decodes to the same bytes, wherever it lies", arguments: MessageKind.all)
     func roundTrip(_ kind: MessageKind) {
         for sample in kind.samples {

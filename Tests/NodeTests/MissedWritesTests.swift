@@ -61,7 +61,7 @@ struct MissedWritesTests {
     @Test("may be any while a majority of the other owners is out of sight")
     func isolated() {
         let test = Self.member()
-        test.node.updatePeers()
+        test.node.ground.updatePeers()
         let others = (2...3).map { NodeID(high: UInt64($0), low: 1) }
         for other in others { test.node.handle(.linkUp(other), at: test.now) }
         test.advance(.milliseconds(300))

@@ -63,7 +63,7 @@ struct SingleNodeTests {
             Hello(role: .node, cluster: "apples", clusterID: other, node: other, name: "stray"),
         ]
         for hello in refused {
-            guard case .failure(let error) = test.node.greet(hello, from: "x") else {
+            guard case .failure(let error) = test.node.ground.greet(hello, from: "x") else {
                 Issue.record("\(hello) was let in")
                 continue
             }
@@ -76,7 +76,7 @@ struct SingleNodeTests {
             Hello(role: .node, cluster: "apples", node: other, name: "n2"),
         ]
         for hello in welcome {
-            guard case .success = test.node.greet(hello, from: "x") else {
+            guard case .success = test.node.ground.greet(hello, from: "x") else {
                 Issue.record("\(hello) was refused")
                 continue
             }

@@ -26,7 +26,7 @@ struct StackTests {
                 cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
                 members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
             test.node.ground.isSoleOwner = false
-            test.node.updatePeers()
+            test.node.ground.updatePeers()
             test.node.handle(.linkUp(other), at: test.now)
             _ = sent()
         }

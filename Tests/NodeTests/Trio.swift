@@ -31,7 +31,7 @@ final class Trio {
                 members: members,
                 ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
             test.node.ground.isSoleOwner = false
-            test.node.updatePeers()
+            test.node.ground.updatePeers()
             test.node.ground.store.rememberPast(after: HybridClock(rawValue: 0))
             for id in Self.ids where id != test.node.id {
                 test.node.handle(

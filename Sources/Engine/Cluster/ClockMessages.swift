@@ -1,8 +1,19 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `clockReply`: what the sender's clocks say. The question, `clock`, has no body.
-struct ClockMessage: Equatable {
+/// `clock`: what do your clocks say?
+struct ClockMessage: EmptyMessage {
+    static let kind = PeerKind.clock
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.clocks.onClock(envelope.request, to: envelope.sender, &node.ground)
+    }
+}
+
+/// `clockReply`: what the sender's clocks say.
+struct ClockReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.clockReply
+
     var reading: ClusterTime.Reading
 
     private static let size = 24
@@ -22,5 +33,11 @@ struct ClockMessage: Equatable {
         let times = [0, 16].map { WallTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
         reading = ClusterTime.Reading(
             wall: times[0], believed: body.word(at: 8) == 1 ? times[1] : nil)
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.clocks.onClockReply(
+            self, to: envelope.request, stamp: HybridClock(rawValue: envelope.header.clock),
+            from: envelope.sender, &node.ground)
     }
 }

@@ -36,7 +36,7 @@ extension Clocks {
         let number = ground.nextID()
         asked[peer] =
             (asked[peer] ?? []).suffix(Self.mostAsked - 1) + [(number, ground.now.instant)]
-        _ = ground.send(.clock, number, [], to: peer)
+        _ = ground.send(ClockMessage(), number, to: peer)
     }
 
     /// The peer has let questions wait for so long: nothing comes through, whatever the connection
@@ -46,12 +46,12 @@ extension Clocks {
     }
 
     mutating func onClock(_ request: UInt64, to peer: NodeID, _ ground: inout Ground) {
-        let body = ClockMessage(ground.time.reading(at: ground.now.instant)).encoded()
-        _ = ground.send(.clockReply, request, body, to: peer)
+        let message = ClockReplyMessage(ground.time.reading(at: ground.now.instant))
+        _ = ground.send(message, request, to: peer)
     }
 
     mutating func onClockReply(
-        _ message: ClockMessage, to number: UInt64, stamp: HybridClock, from peer: NodeID,
+        _ message: ClockReplyMessage, to number: UInt64, stamp: HybridClock, from peer: NodeID,
         _ ground: inout Ground
     ) {
         guard let place = self.asked[peer]?.firstIndex(where: { $0.number == number }),

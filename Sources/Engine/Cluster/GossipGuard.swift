@@ -55,6 +55,8 @@ package struct GossipGuard: Sendable {
     private var refused = [UInt64](repeating: 0, count: SealRefusal.allCases.count)
     private var replay: ReplayGuard
     private var limiter = LogLimiter<Subject>()
+    /// Gossip that is turned away is logged once in a while, so that nobody can flood the log.
+    var refusals = LogLimiter<Refusal>()
 
     private struct Subject: Hashable {
         let what: String

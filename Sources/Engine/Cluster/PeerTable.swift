@@ -7,6 +7,8 @@ package struct PeerTable {
     package internal(set) var all: [PeerState] = []
     /// Rises with every new life of a peer.
     package private(set) var lives: UInt64 = 0
+    /// Shared by all peers whose frames are compressed: bodies are made one after the other.
+    let compressor = BodyCompressor()
 
     package subscript(_ id: NodeID) -> PeerState? {
         guard let index = position(of: id) else { return nil }

@@ -61,3 +61,14 @@ extension Ground {
         return true
     }
 }
+
+/// `letGo`: versions that the sender has evicted, one `EvictionNotice` after the other.
+enum LetGoMessage: PeerMessage {
+    static let kind = PeerKind.letGo
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+    ) -> Bool {
+        node.ground.onLetGo(body, from: envelope.sender)
+    }
+}

@@ -1,9 +1,20 @@
 import GrepvineDistCore
 import GrepvineTransport
 
+/// `watermark`: how far back may writes of yours be under way?
+struct WatermarkMessage: EmptyMessage {
+    static let kind = PeerKind.watermark
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        let reply = WatermarkReplyMessage(node.watermark)
+        _ = node.ground.send(reply, envelope.request, to: envelope.sender)
+    }
+}
+
 /// `watermarkReply`: below this stamp every write of the sender has reached all of its owners (T1).
-/// The question, `watermark`, has no body.
-struct WatermarkMessage: Equatable {
+struct WatermarkReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.watermarkReply
+
     var watermark: HybridClock
 
     func encoded() -> [UInt8] {
@@ -18,11 +29,16 @@ struct WatermarkMessage: Equatable {
         guard body.count == 8 else { return nil }
         watermark = HybridClock(rawValue: body.word(at: 0))
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.fences.onWatermarkReply(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
-/// `prepare`: raise the fence of a partition, and tell what you hold up to there (T2). `settled`:
-/// all owners hold the same up to there (T4).
-struct RoundMessage: Equatable {
+/// `prepare`: raise the fence of a partition, and tell what you hold up to there (T2).
+struct PrepareMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.prepare
+
     var partition: Partition
     var limit: HybridClock
 
@@ -45,10 +61,16 @@ struct RoundMessage: Equatable {
         else { return nil }
         self.init(partition, HybridClock(rawValue: limit))
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.fences.onPrepare(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// `prepared`: what the sender holds up to the limit of the round; nil when it takes no part.
-struct PreparedMessage: Equatable {
+struct PreparedMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.prepared
+
     var digest: PartitionDigest?
 
     func encoded() -> [UInt8] {
@@ -70,6 +92,31 @@ struct PreparedMessage: Equatable {
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.fences.onPrepared(self, envelope.request, from: envelope.sender, &node.ground)
+    }
+}
+
+/// `settled`: all owners hold the same up to the limit of the round (T4). The bytes are those of
+/// `prepare`.
+struct SettledMessage: DecodedMessage {
+    static let kind = PeerKind.settled
+
+    var round: PrepareMessage
+
+    init(_ partition: Partition, _ limit: HybridClock) { round = PrepareMessage(partition, limit) }
+
+    func encoded() -> [UInt8] { round.encoded() }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard let round = PrepareMessage(decoding: body) else { return nil }
+        self.round = round
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.ground.settle(round.partition, upTo: round.limit)
     }
 }
 

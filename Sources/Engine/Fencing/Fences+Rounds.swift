@@ -45,16 +45,16 @@ extension Fences {
         round.isAsking = true
         round.deadline = ground.now.instant + ground.timeouts.operation
         rounds[partition] = round
-        let body = RoundMessage(partition, round.limit).encoded()
+        let message = PrepareMessage(partition, round.limit)
         for owner in others {
-            _ = ground.send(.prepare, round.request, body, to: owner)
+            _ = ground.send(message, round.request, to: owner)
         }
         considerRound(partition, &ground)
     }
 
     /// The first owner prepares a round. The fence is raised first, then the digest is taken.
     mutating func onPrepare(
-        _ message: RoundMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: PrepareMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
     ) {
         var digest: PartitionDigest?
         let partition = message.partition
@@ -64,8 +64,7 @@ extension Fences {
             ground.fenceTable.vouch(partition, upTo: message.limit)
             digest = ground.store.digest(of: partition, upTo: message.limit)
         }
-        let body = PreparedMessage(digest).encoded()
-        _ = ground.send(.prepared, request, body, to: peer)
+        _ = ground.send(PreparedMessage(digest), request, to: peer)
     }
 
     mutating func onPrepared(
@@ -106,9 +105,9 @@ extension Fences {
         rounds[partition] = nil
         ground.metrics.fences.settled += 1
         if !round.limit.isOfAllOwners { ground.metrics.fences.settledWithoutAll += 1 }
-        let body = RoundMessage(partition, round.limit).encoded()
+        let message = SettledMessage(partition, round.limit)
         for owner in round.participants where owner != ground.id {
-            _ = ground.send(.settled, ground.nextID(), body, to: owner)
+            _ = ground.send(message, ground.nextID(), to: owner)
         }
         ground.settle(partition, upTo: round.limit)
     }

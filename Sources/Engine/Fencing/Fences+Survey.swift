@@ -64,7 +64,7 @@ extension Fences {
             request: request, waiting: Set(others), lowest: watermark,
             deadline: ground.now.instant + ground.timeouts.operation)
         for other in others {
-            _ = ground.send(.watermark, request, [], to: other)
+            _ = ground.send(WatermarkMessage(), request, to: other)
         }
         considerSurvey(&ground)
     }
@@ -75,7 +75,8 @@ extension Fences {
     }
 
     mutating func onWatermarkReply(
-        _ message: WatermarkMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: WatermarkReplyMessage, _ request: UInt64, from peer: NodeID,
+        _ ground: inout Ground
     ) {
         guard var survey, survey.request == request,
             survey.waiting.remove(peer) != nil

@@ -35,9 +35,9 @@ struct Flushes {
                 "some keys have no majority of their owners within reach; nothing was deleted"
             return ground.reply(.failure(Failure(.unavailable, text)), to: request)
         }
-        let body = FlushMessage(HybridClock(rawValue: 0)).encoded()
+        let message = FlushMessage(HybridClock(rawValue: 0))
         for peer in others.sorted() {
-            _ = ground.send(.flush, number, body, to: peer, deadline: flush.deadline)
+            _ = ground.send(message, number, to: peer, deadline: flush.deadline)
         }
         considerFlush(number, &ground)
     }
@@ -66,9 +66,9 @@ struct Flushes {
         flush.limit = limit
         (flush.waiting, flush.done) = (flush.done, [])
         table[number] = flush
-        let body = FlushMessage(limit).encoded()
+        let message = FlushMessage(limit)
         for peer in flush.waiting.sorted() where peer != ground.id {
-            _ = ground.send(.flush, number, body, to: peer, deadline: flush.deadline)
+            _ = ground.send(message, number, to: peer, deadline: flush.deadline)
         }
         forgetAll(upTo: limit, number, for: ground.id, &ground)
     }
@@ -90,7 +90,7 @@ struct Flushes {
 
     mutating func flushed(_ number: UInt64, for peer: NodeID, _ ground: inout Ground) {
         guard peer == ground.id else {
-            _ = ground.send(.flushReply, number, [], to: peer)
+            _ = ground.send(FlushReplyMessage(), number, to: peer)
             return
         }
         guard table[number]?.waiting.remove(ground.id) != nil else { return }

@@ -3,7 +3,9 @@ import GrepvineScan
 import GrepvineTransport
 
 /// `grepOpen`: search these partitions of your own. The first batch is the answer.
-struct GrepOpenMessage: Equatable {
+struct GrepOpenMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.grepOpen
+
     var partitions: PartitionSet
     var after: Key?
     /// What earlier pages of the query returned.
@@ -54,6 +56,13 @@ struct GrepOpenMessage: Equatable {
             position: position, query: query)
         takesGaps = flags & 4 != 0
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        let now = node.now.instant
+        let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
+        node.greps.onGrepOpen(
+            self, envelope.request, from: envelope.sender, budget: budget, &node.ground)
+    }
 }
 
 extension GrepPosition {
@@ -67,7 +76,9 @@ extension GrepPosition {
 }
 
 /// `grepBatch`: hits of one owner in key order, and what it could not search.
-struct GrepBatchMessage: Equatable {
+struct GrepBatchMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.grepBatch
+
     /// From 0.
     var number: UInt64
     var state: SearchState
@@ -115,6 +126,10 @@ struct GrepBatchMessage: Equatable {
     }
 
     private static let cut: UInt8 = 0x80
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.greps.onGrepBatch(self, of: envelope.request, &node.ground)
+    }
 }
 
 extension SearchWork {
@@ -125,5 +140,38 @@ extension SearchWork {
             numbers.append(number)
         }
         self.init(numbers: numbers)
+    }
+}
+
+/// `grepNext`: send the batch with this number.
+struct GrepNextMessage: DecodedMessage {
+    static let kind = PeerKind.grepNext
+
+    var batch: UInt64
+
+    init(batch: UInt64) { self.batch = batch }
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 8)
+        body.write(batch)
+        return body.bytes
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard body.count == 8 else { return nil }
+        batch = body.word(at: 0)
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.greps.onGrepNext(envelope.request, batch: batch, from: envelope.sender, &node.ground)
+    }
+}
+
+/// `grepCancel`: end the search.
+struct GrepCancelMessage: EmptyMessage {
+    static let kind = PeerKind.grepCancel
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.greps.onGrepCancel(envelope.request, from: envelope.sender, &node.ground)
     }
 }

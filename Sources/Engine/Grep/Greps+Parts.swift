@@ -79,12 +79,8 @@ extension Greps {
         _ message: GrepOpenMessage, as search: UInt64, to owner: NodeID, until deadline: Instant,
         _ ground: inout Ground
     ) {
-        if owner == ground.id {
-            let budget = deadline - ground.now.instant
-            ground.events.append(.grep(.open(message, search, budget: budget)))
-        } else if !ground.send(.grepOpen, search, message.encoded(), to: owner, deadline: deadline)
-        {
-            ground.events.append(.grep(.lost(search)))
+        if !ground.send(message, search, to: owner, deadline: deadline) {
+            ground.events.append(.searchLost(search))
         }
     }
 
@@ -165,14 +161,8 @@ extension Greps {
         else { return }
         let end = patience(with: source.owner, for: id, ground)
         streams[id]?.wait(for: index, since: ground.now.instant, until: end)
-        if source.owner == ground.id {
-            ground.events.append(.grep(.next(source.search, batch: source.received)))
-        } else {
-            var body = ByteWriter(capacity: 8)
-            body.write(source.received)
-            if !ground.send(.grepNext, source.search, body.bytes, to: source.owner) {
-                ground.events.append(.grep(.lost(source.search)))
-            }
+        if !ground.send(GrepNextMessage(batch: source.received), source.search, to: source.owner) {
+            ground.events.append(.searchLost(source.search))
         }
     }
 
@@ -180,11 +170,7 @@ extension Greps {
     mutating func drop(_ sources: [GrepStream.Source], _ ground: inout Ground) {
         for source in sources {
             streamOfSearch[source.search] = nil
-            if source.owner == ground.id {
-                ground.events.append(.grep(.cancel(source.search)))
-            } else {
-                _ = ground.send(.grepCancel, source.search, [], to: source.owner)
-            }
+            _ = ground.send(GrepCancelMessage(), source.search, to: source.owner)
         }
     }
 }

@@ -147,11 +147,7 @@ extension Greps {
     private mutating func deliver(
         _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ ground: inout Ground
     ) {
-        if peer == ground.id {
-            ground.events.append(.grep(.batch(batch, of: request)))
-        } else {
-            _ = ground.send(.grepBatch, request, batch.encoded(), to: peer)
-        }
+        _ = ground.send(batch, request, to: peer)
     }
 
     /// A coordinator that has not asked for more for so long is gone.

@@ -11,7 +11,24 @@ extension Ground {
         topology?.member(node)?.name ?? peers[node]?.name ?? node.short
     }
 
-    /// Puts a frame into the peer's outbox. False when it certainly will not be sent.
+    /// Sends a message to a peer or to this node itself, which gets it once the sending part has
+    /// returned. False when it certainly will not be sent.
+    mutating func send<Message: DecodedMessage>(
+        _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil,
+        isDated: Bool = false
+    ) -> Bool {
+        guard node == id else {
+            return send(
+                Message.kind, request, message.encoded(), to: node, deadline: deadline,
+                isDated: isDated)
+        }
+        var header = header(of: Message.kind)
+        header.requestID = request
+        events.append(.message(message, Envelope(header: header, sender: id, deadline: deadline)))
+        return true
+    }
+
+    /// Puts an encoded message into the peer's outbox. False when it certainly will not be sent.
     ///
     /// - Parameter isDated: whoever gets it must know how long it was on its way.
     mutating func send(

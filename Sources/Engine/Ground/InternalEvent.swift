@@ -19,8 +19,10 @@ enum InternalEvent {
     /// What others must know of this node has changed.
     case metadata
 
-    /// What greps of this node and searches of its replicas tell each other.
-    indirect case grep(GrepLetter)
+    /// A message that this node has sent to itself.
+    indirect case message(any DecodedMessage, Envelope)
+    /// A message about this search could not be sent to its owner.
+    case searchLost(UInt64)
 
     // Of single keys.
     /// A key is to be read.

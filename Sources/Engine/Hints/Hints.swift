@@ -117,8 +117,9 @@ extension Hints {
     /// Who asks the owner alone must not get less than there is (G2).
     private mutating func tell(_ owner: NodeID, _ ground: inout Ground) {
         guard let target = targets[owner], !target.isTold, ground.isReachable(owner) else { return }
-        let body = BehindMessage(owner, target.missed).encoded()
-        if ground.send(.behind, 0, body, to: owner) { update(owner) { $0.isTold = true } }
+        if ground.send(BehindMessage(owner, target.missed), 0, to: owner) {
+            update(owner) { $0.isTold = true }
+        }
     }
 
     /// Sends as much as the owner may have to answer at a time.

@@ -1,7 +1,9 @@
 import GrepvineDistCore
 
 /// `keyringState`: which keys the sender holds. Names only.
-struct KeyringStateMessage: Hashable {
+struct KeyringStateMessage: DecodedMessage, Hashable {
+    static let kind = PeerKind.keyringState
+
     /// Nil for a node without keys.
     var ring: Keyring?
     /// Tell me yours.
@@ -42,5 +44,21 @@ struct KeyringStateMessage: Hashable {
         }
         ring = Keyring(number: number, keys: keys, primary: KeyID(rawValue: primary))
         guard ring != nil else { return nil }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.keyring.onKeyringState(self, envelope.request, from: envelope.sender, &node.ground)
+    }
+}
+
+/// `keyringOffer`: a ring of keys as a sealed `KeyringLetter`, which only the runtime can open.
+enum KeyringOfferMessage: PeerMessage {
+    static let kind = PeerKind.keyringOffer
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+    ) -> Bool {
+        node.keyring.onKeyringOffer(body, envelope.request, from: envelope.sender, &node.ground)
+        return true
     }
 }

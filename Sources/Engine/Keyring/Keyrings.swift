@@ -67,9 +67,9 @@ extension Keyrings {
     private mutating func askAll(_ query: Query, _ ground: inout Ground) {
         var query = query
         let id = ground.nextID()
-        let question = KeyringStateMessage(ring, wantsReply: true).encoded()
+        let question = KeyringStateMessage(ring, wantsReply: true)
         for peer in ground.peers.all where peer.isReachable {
-            if ground.send(.keyringState, id, question, to: peer.id) {
+            if ground.send(question, id, to: peer.id) {
                 query.waiting.append(peer.id)
             }
         }
@@ -147,7 +147,7 @@ extension Keyrings {
             become(ring, why: "received", &ground)
         }
         let state = KeyringStateMessage(self.ring, isFinal: true)
-        _ = ground.send(.keyringState, request, state.encoded(), to: peer)
+        _ = ground.send(state, request, to: peer)
     }
 
     /// A peer's ring in a letter, which only the edge can open.
@@ -168,7 +168,7 @@ extension Keyrings {
         let isNewer = message.ring.map { $0.version > ring?.version ?? $0.version } ?? false
         if message.wantsReply || isNewer && !message.isFinal {
             let state = KeyringStateMessage(ring, isFinal: message.wantsReply && !isNewer)
-            _ = ground.send(.keyringState, request, state.encoded(), to: peer)
+            _ = ground.send(state, request, to: peer)
         }
         if !message.isFinal { offerOrComplain(peer, request, &ground) }
         for id in queries.keys.sorted() {
@@ -199,8 +199,7 @@ extension Keyrings {
     /// A connection to a peer stands: both say what they hold.
     mutating func tell(to peer: NodeID, _ ground: inout Ground) {
         guard ring != nil else { return }
-        let state = KeyringStateMessage(ring).encoded()
-        _ = ground.send(.keyringState, ground.nextID(), state, to: peer)
+        _ = ground.send(KeyringStateMessage(ring), ground.nextID(), to: peer)
         _ = offer(to: peer, ground.nextID(), &ground)
     }
 

@@ -13,7 +13,9 @@ package struct KeysPage: Hashable, Sendable {
 }
 
 /// `keys`: count the live keys of partitions, or list a page of one.
-struct KeysMessage: Equatable {
+struct KeysMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.keys
+
     enum Question: Equatable {
         case count(PartitionSet)
         /// From a cursor, which names the partition, about so many.
@@ -64,9 +66,15 @@ struct KeysMessage: Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.keyQueries.onKeys(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
-extension KeysPage {
+extension KeysPage: DecodedMessage {
+    static let kind = PeerKind.keysReply
+
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 24 + keys.count * 24)
         body.write(count)
@@ -88,5 +96,9 @@ extension KeysPage {
             self.keys.append(Key(Array(key)))
         }
         guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.keyQueries.onKeysReply(self, envelope.request, from: envelope.sender, &node.ground)
     }
 }

@@ -117,8 +117,10 @@ extension KeyQueries {
         _ ground: inout Ground
     ) {
         let takesGaps = query.attempt.takesGaps && ground.knowsGaps(peer)
-        let body = KeysMessage(question, takesGaps: takesGaps).encoded()
-        if ground.send(.keys, id, body, to: peer, deadline: query.attempt.deadline) {
+        if ground.send(
+            KeysMessage(question, takesGaps: takesGaps), id, to: peer,
+            deadline: query.attempt.deadline)
+        {
             query.waiting.append(peer)
         }
     }
@@ -298,7 +300,7 @@ extension KeyQueries {
             page = keysForPeer(from: cursor, limit: Int(limit), kind: kind, ground)
         case .count, .page: break
         }
-        _ = ground.send(.keysReply, id, page.encoded(), to: peer)
+        _ = ground.send(page, id, to: peer)
     }
 
     /// One partition only: the asker decides who speaks for the next.

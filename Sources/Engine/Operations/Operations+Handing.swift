@@ -24,9 +24,9 @@ extension Operations {
             return lead(waiting, on: key, &ground)
         }
         let number = ground.nextID()
-        let body = Request.operate(key, operation).encoded()
+        let message = OperateMessage(operation, on: key)
         guard handed.count < ground.limits.pendingOperations,
-            ground.send(.operate, number, body, to: leader, deadline: deadline, isDated: true)
+            ground.send(message, number, to: leader, deadline: deadline, isDated: true)
         else {
             ground.metrics.overloaded += 1
             let text = "no room for more operations on their way to \(ground.name(of: leader))"
@@ -86,8 +86,7 @@ extension Operations {
             let failure = Failure(
                 .notOwner, "the node that was asked to do it is no owner; nothing was written",
                 epoch: ground.topology?.epoch)
-            let body = Response.failure(failure).encoded()
-            _ = ground.send(.operateReply, header.requestID, body, to: peer)
+            _ = ground.send(OperateReplyMessage(.failure(failure)), header.requestID, to: peer)
             return
         }
         lead(waiting, on: key, &ground)

@@ -270,12 +270,7 @@ extension Operations {
         case .client(let request): ground.reply(response, to: request)
         case .clients(let requests): reply(response, toEachOf: requests, &ground)
         case .peer(let peer, let number):
-            var body = response.encoded()
-            if body.count > FrameHeader.longestFrame - FrameHeader.size {
-                let text = "the answer has \(body.count) bytes, which is too much at once"
-                body = Response.failure(Failure(.tooLarge, text, isDefinite: false)).encoded()
-            }
-            _ = ground.send(.operateReply, number, body, to: peer)
+            _ = ground.send(OperateReplyMessage(response), number, to: peer)
         case .decision(let program): learned(response, of: program, &ground)
         case .piecesOf(let list): clear(list, holding: response, &ground)
         case .none: break

@@ -8,9 +8,9 @@ extension Operations {
     mutating func endPromise(_ ballot: Version?, on key: Key, _ ground: inout Ground) {
         guard let ballot else { return }
         let partition = Partition(of: key)
-        let body = PromiseMessage(ballot).encoded(key: key.bytes)
+        let message = PromiseOverMessage(ballot, on: key)
         for owner in ground.topology?.owners(of: partition) ?? [] where owner != ground.id {
-            _ = ground.send(.promiseOver, ground.nextID(), body, to: owner)
+            _ = ground.send(message, ground.nextID(), to: owner)
         }
         ground.releasePromise(ballot, on: key, partition)
     }

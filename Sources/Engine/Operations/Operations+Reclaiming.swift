@@ -47,7 +47,7 @@ extension Operations {
         where inquiry.replies[owner] == nil {
             if owner == ground.id {
                 handed[number]?.inquiry?.replies[owner] = ground.reclaim(message, for: ground.id)
-            } else if !ground.send(.reclaim, inquiry.id, message.encoded(), to: owner) {
+            } else if !ground.send(message, inquiry.id, to: owner) {
                 handed[number]?.inquiry?.replies[owner] = .unknown
             }
         }

@@ -4,7 +4,9 @@ import GrepvineTransport
 /// `reclaim`: the owner that led an operation is lost. Did it count? If not, it is to be refused
 /// from now on. The number of the operation (8 bytes), the newest stamp when it was handed over
 /// (8), the version that another owner has named or zeroes (16), and the key.
-struct ReclaimMessage: Equatable {
+struct ReclaimMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.reclaim
+
     var number: UInt64
     /// The leader's write lies above it.
     var stamp: HybridClock
@@ -38,11 +40,18 @@ struct ReclaimMessage: Equatable {
         version = named == .zero ? nil : named
         key = Key(Array(body[Self.headSize...]))
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        let reply = node.ground.reclaim(self, for: envelope.sender)
+        _ = node.ground.send(reply, envelope.request, to: envelope.sender)
+    }
 }
 
 /// `reclaimReply`: what an owner knows of the operation. A code (8 bytes), and for a write that it
 /// has taken the version (16) and what the operation answered, as far as the owner has that.
-enum ReclaimReply: Equatable {
+enum ReclaimReply: DecodedMessage, Equatable {
+    static let kind = PeerKind.reclaimReply
+
     /// The owner never took part in the operation, and never will.
     case refused
     /// The owner stores the write that the operation was part of, or something newer in its place.
@@ -72,5 +81,10 @@ enum ReclaimReply: Equatable {
         case (2, 24...): self = .taken(body.version(at: 8), response: Array(body[24...]))
         default: return nil
         }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.operations.onReclaimReply(
+            self, of: envelope.request, from: envelope.sender, &node.ground)
     }
 }

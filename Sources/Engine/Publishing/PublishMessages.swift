@@ -2,7 +2,9 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// `publish`: tell those of your clients that listen to the channel.
-struct PublishMessage: Equatable {
+struct PublishMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.publish
+
     var channel: [UInt8]
     var payload: [UInt8]
 
@@ -25,10 +27,16 @@ struct PublishMessage: Equatable {
         else { return nil }
         self.init(channel: Array(channel), payload: Array(payload))
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.publishing.onPublish(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// `publishReply`: how many clients were told.
-struct ListenersMessage: Equatable {
+struct ListenersMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.publishReply
+
     var count: Int
 
     func encoded() -> [UInt8] {
@@ -42,5 +50,9 @@ struct ListenersMessage: Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count == 8 else { return nil }
         count = Int(clamping: body.word(at: 0))
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.publishing.onPublishReply(self, envelope.request, from: envelope.sender, &node.ground)
     }
 }

@@ -12,7 +12,9 @@ package enum SubscribersQuestion: Hashable, Sendable {
 }
 
 /// `subscribers`: what does a client of mine want to know of yours?
-struct SubscribersMessage {
+struct SubscribersMessage: DecodedMessage {
+    static let kind = PeerKind.subscribers
+
     var question: SubscribersQuestion
 
     /// A byte for the question, then the names that belong to it.
@@ -47,10 +49,16 @@ struct SubscribersMessage {
         default: return nil
         }
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.publishing.onSubscribers(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// `subscribersReply`: channels or patterns, and how many clients listen to each.
-struct SubscribersReply: Equatable {
+struct SubscribersReply: DecodedMessage, Equatable {
+    static let kind = PeerKind.subscribersReply
+
     var counts: [[UInt8]: Int]
 
     /// More names than fit a frame are left out.
@@ -77,6 +85,11 @@ struct SubscribersReply: Equatable {
             }
             counts[Array(name)] = Int(clamping: count)
         }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.publishing.onSubscribersReply(
+            self, envelope.request, from: envelope.sender, &node.ground)
     }
 }
 
@@ -111,9 +124,9 @@ extension Publishing {
         _ question: SubscribersQuestion, _ request: RequestID, _ ground: inout Ground
     ) {
         let number = ground.nextID()
-        let body = SubscribersMessage(question).encoded()
+        let message = SubscribersMessage(question)
         let asked = reachable(ground).filter {
-            ground.send(.subscribers, number, body, to: $0) && !ground.isSilent($0)
+            ground.send(message, number, to: $0) && !ground.isSilent($0)
         }
         let survey = SubscribersSurvey(
             request: request, question: question, waiting: Set(asked),
@@ -129,7 +142,7 @@ extension Publishing {
         _ message: SubscribersMessage, _ number: UInt64, from peer: NodeID, _ ground: inout Ground
     ) {
         let reply = SubscribersReply(subscriptions.counts(message.question))
-        _ = ground.send(.subscribersReply, number, reply.encoded(), to: peer)
+        _ = ground.send(reply, number, to: peer)
     }
 
     mutating func onSubscribersReply(

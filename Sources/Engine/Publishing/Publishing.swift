@@ -78,7 +78,7 @@ package struct Publishing {
     ) {
         guard !isInterest(message, &ground) else { return }
         let count = tell(message.payload, of: message.channel, &ground)
-        _ = ground.send(.publishReply, number, ListenersMessage(count).encoded(), to: peer)
+        _ = ground.send(ListenersMessage(count), number, to: peer)
     }
 
     mutating func onPublishReply(

@@ -95,6 +95,24 @@ extension Recovery {
         ground.events.append(.metadata)
     }
 
+    /// Follows a topology that this node has just adopted.
+    mutating func adopt(_ new: Topology, _ ground: inout Ground) {
+        if ground.recoveryTracker == nil {
+            ground.recoveryTracker = RecoveryTracker(
+                node: ground.id, topology: new, isRecovering: false)
+            // The cluster knew another life of this node, whose memory is gone (R5) unless it was
+            // on the disk. Its boot epoch may have been higher, when the wall clock was set back in
+            // between.
+            if new.member(ground.id)?.bootEpoch != ground.bootEpoch {
+                if ground.keeping.isWhole { ground.noteAbsence() } else { start(&ground) }
+            }
+        } else {
+            ground.recoveryTracker?.adopt(new)
+            ground.missed.forget { !new.isOwner(ground.id, of: $0) }
+            goOn(&ground)
+        }
+    }
+
     mutating func goOn(_ ground: inout Ground) {
         guard let recovery = ground.recoveryTracker, ground.unsynced > 0 else { return }
         nextRound = min(nextRound, ground.now.instant + ground.configuration.repair.interval)
@@ -133,7 +151,7 @@ extension Recovery {
             partition: pull.partition, cursor: pull.cursor,
             digest: ground.store.digest(of: pull.partition), mark: ground.fenceTable[pull.partition]
         )
-        _ = ground.send(.pull, id, message.encoded(), to: pull.peer)
+        _ = ground.send(message, id, to: pull.peer)
     }
 
     /// No page came: ask again a few times, then leave it to the next round.

@@ -2,7 +2,9 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// `pull`: one page of a partition's records, unless the digests agree by now.
-struct PullMessage: Equatable {
+struct PullMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.pull
+
     var partition: Partition
     /// 0 for the first page, then what the page before said.
     var cursor: UInt64
@@ -34,6 +36,10 @@ struct PullMessage: Equatable {
         else { return nil }
         self.init(partition: partition, cursor: cursor, digest: digest, mark: mark)
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.recovery.onPull(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// What an owner let go of in one partition: names of keys, each with the stamp up to which it
@@ -51,7 +57,9 @@ struct EvictionList {
 /// `pullReply`: 56 bytes, then 16 for each eviction of which the sender knows, behind the last page
 /// only, then records in their stored form, back to back. The second word is 1 when another page
 /// follows, and 2 more when the sender is recovering itself.
-struct PullReplyMessage {
+struct PullReplyMessage: PeerMessage {
+    static let kind = PeerKind.pullReply
+
     enum Status: UInt64 {
         case equal = 0
         case page = 1
@@ -129,6 +137,13 @@ struct PullReplyMessage {
             list.entries.append((body.word(at: place), clock))
         }
         return (list, end)
+    }
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+    ) -> Bool {
+        node.recovery.onPullReply(body, envelope.request, from: envelope.sender, &node.ground)
+        return true
     }
 }
 

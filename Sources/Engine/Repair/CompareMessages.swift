@@ -2,7 +2,9 @@ import GrepvineDistCore
 
 /// `compare`: hashes of what two owners share, under a salt. The root first; leaves of branches
 /// that differ only when it does, so comparing equal nodes costs one small message (A1).
-struct CompareMessage: Equatable {
+struct CompareMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.compare
+
     enum Content: Equatable {
         case root(UInt64)
         case leaves([Leaf])
@@ -61,10 +63,16 @@ struct CompareMessage: Equatable {
         default: return nil
         }
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onCompare(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// `compareReply`: nothing differs; the sender's branches; or the leaves that differ.
-enum CompareReplyMessage: Equatable {
+enum CompareReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.compareReply
+
     case equal
     case branches([UInt64])
     case differing([Partition])
@@ -100,6 +108,10 @@ enum CompareReplyMessage: Equatable {
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onCompareReply(self, envelope.request, from: envelope.sender, &node.ground)
     }
 }
 

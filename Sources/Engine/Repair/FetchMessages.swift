@@ -4,7 +4,9 @@ import GrepvineTransport
 /// `fetch`: the records behind these entries of the exchange, newest first, with where the sender
 /// stands; or the next page of those asked for before; or nothing more, the exchange is over. Who
 /// was offered them says in the end what came of it.
-enum FetchMessage: Equatable {
+enum FetchMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.fetch
+
     case first([UInt64], MarkList)
     case next
     case done
@@ -48,6 +50,10 @@ enum FetchMessage: Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onFetch(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// What came of records that were fetched.
@@ -65,7 +71,9 @@ enum FetchResult: UInt8 {
 }
 
 /// `fetchReply`: where the sender stands, then records in their stored form, back to back.
-struct FetchReplyMessage {
+struct FetchReplyMessage: PeerMessage {
+    static let kind = PeerKind.fetchReply
+
     enum Status: UInt8 {
         /// Others are left.
         case page = 0
@@ -103,10 +111,19 @@ struct FetchReplyMessage {
         let records = UnsafeRawBufferPointer(rebasing: body[(head.count - reader.remaining)...])
         return (FetchReplyMessage(status, marks), records)
     }
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+    ) -> Bool {
+        node.repair.onFetchReply(body, envelope.request, from: envelope.sender, &node.ground)
+        return true
+    }
 }
 
 /// `offer`: entries that the sender has and the receiver lacks, which may fetch them.
-struct OfferMessage: Equatable {
+struct OfferMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.offer
+
     var names: [UInt64]
 
     func encoded() -> [UInt8] {
@@ -121,5 +138,9 @@ struct OfferMessage: Equatable {
         var reader = ByteReader(Array(body))
         guard let names = reader.readNames(), reader.remaining == 0 else { return nil }
         self.init(names)
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onOffer(self, envelope.request, from: envelope.sender, &node.ground)
     }
 }

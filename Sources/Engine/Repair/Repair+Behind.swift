@@ -3,7 +3,9 @@ import GrepvineTransport
 
 /// `behind`: an owner has missed writes of these partitions. Told to itself, and to other owners by
 /// nodes that are none.
-struct BehindMessage: Equatable {
+struct BehindMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.behind
+
     var owner: NodeID
     var partitions: PartitionSet
 
@@ -27,6 +29,10 @@ struct BehindMessage: Equatable {
         else { return nil }
         self.init(NodeID(high: high, low: low), partitions)
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onBehind(self, &node.ground)
+    }
 }
 
 /// A coordinator that does not own a partition cannot compare it: it tells those who can (H1).
@@ -47,8 +53,7 @@ extension Repair {
             }
             for owner in audience.keys.sorted() {
                 guard let partitions = audience[owner] else { continue }
-                let body = BehindMessage(behind, partitions).encoded()
-                if ground.send(.behind, 0, body, to: owner) {
+                if ground.send(BehindMessage(behind, partitions), 0, to: owner) {
                     untold[behind]?.subtract(partitions)
                 }
             }

@@ -68,7 +68,7 @@ extension Repair {
             SketchMessage.Opening(
                 partitions: partitions, salt: salt, limit: limit, entries: UInt32(entries.count),
                 digest: digest, expected: UInt32(expected)))
-        sendSketch(message.encoded(), .sketch, name, &ground)
+        send(message, in: name, &ground)
     }
 
     /// What this node holds of partitions, ascending by name.
@@ -86,11 +86,13 @@ extension Repair {
         return (entries, digest)
     }
 
-    private mutating func sendSketch(
-        _ body: [UInt8], _ kind: PeerKind, _ name: ExchangeName, _ ground: inout Ground
+    /// Sends a message of an exchange, and counts its bytes.
+    func send<Message: DecodedMessage>(
+        _ message: Message, in name: ExchangeName, _ ground: inout Ground
     ) {
+        let body = message.encoded()
         ground.metrics.repair.sketchedBytes += UInt64(FrameHeader.size + body.count)
-        _ = ground.send(kind, name.number, body, to: name.peer)
+        _ = ground.send(Message.kind, name.number, body, to: name.peer)
     }
 
     /// A co-owner begins an exchange, or wants more symbols.
@@ -103,7 +105,7 @@ extension Repair {
         case .open(let opening): reply = open(opening, name, &ground)
         case .more(let count): reply = more(after: Int(count), name, &ground)
         }
-        sendSketch(reply.encoded(), .sketchReply, name, &ground)
+        send(reply, in: name, &ground)
     }
 
     private mutating func open(
@@ -207,7 +209,7 @@ extension Repair {
             exchange.decoder = decoder
             exchange.deadline = ground.now.instant + ground.timeouts.operation
             exchanges[name] = exchange
-            sendSketch(SketchMessage.more(UInt32(decoder.count)).encoded(), .sketch, name, &ground)
+            send(SketchMessage.more(UInt32(decoder.count)), in: name, &ground)
         }
     }
 
@@ -226,7 +228,7 @@ extension Repair {
         exchanges[name]?.offers = !offered.isEmpty
         exchanges[name]?.fetches = !theirs.isEmpty
         if !offered.isEmpty {
-            sendSketch(OfferMessage(offered).encoded(), .offer, name, &ground)
+            send(OfferMessage(offered), in: name, &ground)
         }
         if !theirs.isEmpty {
             let partitions = PartitionSet(exchanges[name]?.partitions ?? [])
@@ -253,7 +255,7 @@ extension Repair {
         sources[name] = nil
         fetches[name] = nil
         if exchange.isKnownThere {
-            sendSketch(FetchMessage.done.encoded(), .fetch, name, &ground)
+            send(FetchMessage.done, in: name, &ground)
         }
         update(name.peer) { pair in
             pair.running = max(0, pair.running - 1)

@@ -44,9 +44,7 @@ extension Repair {
         fetch.isWaiting = false
         fetches[name] = fetch
         extend(name, &ground)
-        let body = message.encoded()
-        ground.metrics.repair.sketchedBytes += UInt64(FrameHeader.size + body.count)
-        _ = ground.send(.fetch, name.number, body, to: name.peer)
+        send(message, in: name, &ground)
     }
 
     /// A peer tells what this node lacks.
@@ -161,9 +159,7 @@ extension Repair {
         let result = fetches.removeValue(forKey: name)?.result ?? .nothing
         guard exchanges[name] != nil else {
             // The other one began the exchange, and waits for this.
-            let body = FetchMessage.ended(result).encoded()
-            ground.metrics.repair.sketchedBytes += UInt64(FrameHeader.size + body.count)
-            _ = ground.send(.fetch, name.number, body, to: name.peer)
+            send(FetchMessage.ended(result), in: name, &ground)
             return
         }
         exchanges[name]?.result.add(result)

@@ -2,7 +2,9 @@ import GrepvineDistCore
 
 /// `sketch`: what do you hold of these partitions, of all that is stamped up to `limit`? Or, with
 /// symbols in hand, more of them. The request's number names the exchange (A2).
-enum SketchMessage: Equatable {
+enum SketchMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.sketch
+
     struct Opening: Equatable {
         var partitions: [Partition]
         var salt: UInt64
@@ -55,10 +57,16 @@ enum SketchMessage: Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onSketch(self, envelope.request, from: envelope.sender, &node.ground)
+    }
 }
 
 /// `sketchReply`: nothing differs, every entry, some more symbols, or why there are none.
-enum SketchReplyMessage: Equatable {
+enum SketchReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerKind.sketchReply
+
     case equal
     case list([UInt64])
     /// Symbols from number `first` on, of so many entries.
@@ -106,6 +114,10 @@ enum SketchReplyMessage: Equatable {
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: Envelope, to node: inout Node) {
+        node.repair.onSketchReply(self, envelope.request, from: envelope.sender, &node.ground)
     }
 }
 

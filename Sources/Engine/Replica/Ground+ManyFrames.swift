@@ -28,8 +28,7 @@ extension Ground {
             if case .accepted = answer {
                 peers.all[place].outbox.add(header(of: .written), .written, id)
             } else {
-                let body = WriteReplyMessage(answer).encoded()
-                _ = send(.writeReply, id, body, to: peer)
+                _ = send(WriteReplyMessage(answer), id, to: peer)
             }
         }
         return true
@@ -59,16 +58,14 @@ extension Ground {
         for index in batch.indices {
             let (id, hash, key) = batch.item(index, in: store)
             guard isOwner(of: hash.partition) else {
-                let body = ReadReplyMessage(nil).encoded()
-                _ = send(.readReply, id, body, to: peer)
+                _ = send(ReadReplyMessage(nil), id, to: peer)
                 continue
             }
             let record = wantingValues ? load(key, hash) : store.read(key, hash)
             let answer = answer(key, record, hash.partition)
             let isShort = record?.valueLength ?? 0 <= Reads.longestOrdinary
             guard answer.isOrdinary, isShort || !wantingValues else {
-                let body = ReadReplyMessage(answer).encoded()
-                _ = send(.readReply, id, body, to: peer)
+                _ = send(ReadReplyMessage(answer), id, to: peer)
                 continue
             }
             if wantingValues, answer.state == .value, let record {

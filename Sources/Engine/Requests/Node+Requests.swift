@@ -190,7 +190,7 @@ extension Node {
 /// What nodes say when they cannot.
 extension Node {
     var notReady: Failure {
-        Failure(.notReady, "this node belongs to no cluster yet: \(waiting)")
+        Failure(.notReady, "this node belongs to no cluster yet: \(formation.waiting(ground))")
     }
 
     private static let neverBegan = Failure(

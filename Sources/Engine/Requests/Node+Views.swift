@@ -99,7 +99,7 @@ extension Node {
                 ? clocks.isSilent(peer.id, for: span, now: now) : now - peer.lost > span
         }
         guard !lost.isEmpty else { return nil }
-        return "does not reach \(Self.list(lost.map(\.name))), which other members do: see to the"
+        return "does not reach \(lost.map(\.name).shortList), which other members do: see to the"
             + " network between the two before another node is stopped"
     }
 
@@ -142,6 +142,6 @@ extension Node {
         let reached = owners.count - missing.count
         guard reached * 2 <= owners.count else { return nil }
         return "reaches \(reached) of the \(owners.count) owners of its partitions, and needs more"
-            + " than half; missing \(Self.list(missing))"
+            + " than half; missing \(missing.shortList)"
     }
 }

@@ -1,5 +1,7 @@
+import GrepvineTransport
+
 /// What a frame between nodes is. The numbers are the wire; they are never reused.
-package enum PeerKind: UInt8 {
+package enum PeerKind: UInt8, CaseIterable {
     case write = 32
     case writeReply = 33
     case read = 34
@@ -76,6 +78,64 @@ package enum PeerKind: UInt8 {
 }
 
 extension PeerKind {
+    /// The type that decodes and handles such a frame. A kind without one does not compile.
+    var message: any PeerMessage.Type {
+        switch self {
+        case .write: WriteMessage.self
+        case .writeReply: WriteReplyMessage.self
+        case .read: ReadMessage.self
+        case .readReply: ReadReplyMessage.self
+        case .topologyPull: TopologyPullMessage.self
+        case .topology: TopologyMessage.self
+        case .compare: CompareMessage.self
+        case .compareReply: CompareReplyMessage.self
+        case .pull: PullMessage.self
+        case .pullReply: PullReplyMessage.self
+        case .sketch: SketchMessage.self
+        case .sketchReply: SketchReplyMessage.self
+        case .fetch: FetchMessage.self
+        case .fetchReply: FetchReplyMessage.self
+        case .grepOpen: GrepOpenMessage.self
+        case .grepNext: GrepNextMessage.self
+        case .grepCancel: GrepCancelMessage.self
+        case .grepBatch: GrepBatchMessage.self
+        case .keys: KeysMessage.self
+        case .keysReply: KeysPage.self
+        case .keyringState: KeyringStateMessage.self
+        case .keyringOffer: KeyringOfferMessage.self
+        case .membership: MembershipMessage.self
+        case .offer: OfferMessage.self
+        case .watermark: WatermarkMessage.self
+        case .watermarkReply: WatermarkReplyMessage.self
+        case .prepare: PrepareMessage.self
+        case .prepared: PreparedMessage.self
+        case .settled: SettledMessage.self
+        case .letGo: LetGoMessage.self
+        case .behind: BehindMessage.self
+        case .clock: ClockMessage.self
+        case .clockReply: ClockReplyMessage.self
+        case .promise: PromiseMessage.self
+        case .promiseRefused: PromiseRefusedMessage.self
+        case .promiseOver: PromiseOverMessage.self
+        case .operate: OperateMessage.self
+        case .operateReply: OperateReplyMessage.self
+        case .flush: FlushMessage.self
+        case .flushReply: FlushReplyMessage.self
+        case .publish: PublishMessage.self
+        case .publishReply: ListenersMessage.self
+        case .writes: WritesMessage.self
+        case .written: WrittenMessage.self
+        case .reads: ReadsMessage.self
+        case .versions: VersionsMessage.self
+        case .subscribers: SubscribersMessage.self
+        case .subscribersReply: SubscribersReply.self
+        case .gets: GetsMessage.self
+        case .values: ValuesMessage.self
+        case .reclaim: ReclaimMessage.self
+        case .reclaimReply: ReclaimReply.self
+        }
+    }
+
     /// Such a frame is part of a read or write, for which mostly a client waits.
     var servesClients: Bool {
         switch self {

@@ -16,9 +16,9 @@ extension Node {
         keyring.tell(to: peer, &ground)
         ground.gossip.linkChanged(to: peer, isUp: true, now: ground.now.instant)
         if ground.topology == nil {
-            followTopology()
+            formation.followTopology(&ground)
         } else {
-            sendTopology(to: peer)
+            ground.sendTopology(to: peer)
             recovery.goOn(&ground)
             ground.missed.compareSoon()
             repair.start(with: peer, &ground)
@@ -47,7 +47,7 @@ extension Node {
         guard ground.peers.all[index].isLinked else { return }
         ground.peers.all[index].isLinked = false
         ground.peers.all[index].lost = ground.now.instant
-        formation.asked[peer] = nil
+        formation.stopWaiting(for: peer)
         recovery.drop(peer)
         repair.stop(with: peer)
         hints.interrupt(to: peer)

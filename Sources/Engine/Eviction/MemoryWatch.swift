@@ -4,41 +4,41 @@ import GrepvineStorage
 /// Whether the memory limit keeps this node from taking writes, for people to know (E1).
 struct MemoryWatch {
     /// Records for which the store had no room, as of the last look.
-    var refused: UInt64 = 0
+    private var refused: UInt64 = 0
     /// The memory counts as full until so long after the last refusal.
-    var fullUntil = Instant.start
-    var isFull = false
+    private var fullUntil = Instant.start
+    private(set) var isFull = false
     /// When the log says it again, and how many refusals it has told of.
-    var again = Instant.start
-    var told: UInt64 = 0
-}
+    private var again = Instant.start
+    private var told: UInt64 = 0
 
-extension Node {
     /// One line a minute while writes are refused for want of memory.
-    mutating func watchMemory() {
+    mutating func watch(_ ground: inout Ground) {
         let refused = ground.store.refusals
-        let isFull = ground.store.isFull && ground.limits.eviction == .noeviction
-        if refused > memory.refused || isFull {
-            memory.fullUntil = ground.now.instant + .seconds(10)
+        let hasNoRoom = ground.store.isFull && ground.limits.eviction == .noeviction
+        if refused > self.refused || hasNoRoom {
+            fullUntil = ground.now.instant + .seconds(10)
         }
-        memory.refused = refused
-        memory.isFull = ground.now.instant < memory.fullUntil
-        guard memory.isFull, memory.again <= ground.now.instant else { return }
+        self.refused = refused
+        isFull = ground.now.instant < fullUntil
+        guard isFull, again <= ground.now.instant else { return }
         ground.log(
             .warning, "memory-full",
             [
                 "used": .count(ground.store.usedBytes), "room": .count(ground.store.room ?? 0),
                 "limit": .count(ground.limits.memory ?? 0),
                 "eviction": .text(ground.limits.eviction.rawValue),
-                "refused": .count(refused - memory.told), "hint": .text(Self.memoryHint),
+                "refused": .count(refused - told), "hint": .text(Self.hint),
             ])
-        memory.again = ground.now.instant + .seconds(60)
-        memory.told = refused
+        again = ground.now.instant + .seconds(60)
+        told = refused
     }
 
-    private static let memoryHint =
+    static let hint =
         "raise --max-memory, delete or expire keys, or let --eviction s3fifo make room"
+}
 
+extension Node {
     /// What is wrong with a node that serves all the same.
     package var complaint: String? {
         if let refusal = ground.metrics.disk?.refusal {
@@ -51,6 +51,6 @@ extension Node {
         guard memory.isFull else { return nil }
         return "memory is full, writes are refused and reads go on:"
             + " \(store.usedBytes) of \(store.room ?? 0) bytes for records are in use;"
-            + " \(Self.memoryHint)"
+            + " \(MemoryWatch.hint)"
     }
 }

@@ -3,13 +3,13 @@ import GrepvineGossip
 package import GrepvineTransport
 
 /// Who may talk to this node: peers and clients of its own cluster (P5).
-extension Node {
+extension Ground {
     /// What this node says first when it connects to a peer.
     package func hello() -> Hello {
         Hello(
-            role: .node, cluster: ground.configuration.cluster,
-            clusterID: ground.topology?.clusterID, node: ground.id,
-            bootEpoch: ground.bootEpoch, name: ground.configuration.name)
+            role: .node, cluster: configuration.cluster,
+            clusterID: topology?.clusterID, node: id,
+            bootEpoch: bootEpoch, name: configuration.name)
     }
 
     /// What it answers to somebody who connects.
@@ -17,8 +17,8 @@ extension Node {
         _ hello: Hello, from address: String
     ) -> Result<Welcome, RefusedError> {
         if let refusal = refusal(of: hello) {
-            ground.metrics.handshakesRefused += 1
-            ground.log(
+            metrics.handshakesRefused += 1
+            log(
                 .warning, "handshake-refused",
                 [
                     "caller": .text(hello.name), "address": .text(address),
@@ -32,27 +32,27 @@ extension Node {
             ?? ProtocolVersion.supported.upperBound
         return .success(
             Welcome(
-                protocolVersion: version, cluster: ground.configuration.cluster,
-                clusterID: ground.topology?.clusterID, node: ground.id,
-                name: ground.configuration.name,
-                epoch: ground.topology?.epoch ?? 0))
+                protocolVersion: version, cluster: configuration.cluster,
+                clusterID: topology?.clusterID, node: id,
+                name: configuration.name,
+                epoch: topology?.epoch ?? 0))
     }
 
     /// Whoever calls wants answers, and those go over this node's own connection.
     private mutating func called(by peer: NodeID, _ bootEpoch: UInt64) {
-        if bootEpoch <= ground.gossip.latestBootEpoch { ground.peers.heard(bootEpoch, of: peer) }
-        guard let index = ground.peers.position(of: peer), !ground.peers.all[index].isLinked else {
+        if bootEpoch <= gossip.latestBootEpoch { peers.heard(bootEpoch, of: peer) }
+        guard let index = peers.position(of: peer), !peers.all[index].isLinked else {
             return
         }
-        ground.peers.all[index].isAwaited = true
-        ground.effects.append(.dial(peer))
+        peers.all[index].isAwaited = true
+        effects.append(.dial(peer))
     }
 
     /// To other nodes no newer version than all live members know: until the last one is upgraded,
     /// the cluster speaks as before.
     private func spoken(to hello: Hello) -> ClosedRange<UInt16> {
         hello.role == .node
-            ? ProtocolVersion.spoken(among: ground.gossip.commonProtocol)
+            ? ProtocolVersion.spoken(among: gossip.commonProtocol)
             : ProtocolVersion.supported
     }
 
@@ -62,22 +62,22 @@ extension Node {
             return .unsupportedProtocol(ours: ours, theirs: hello.protocols)
         }
         let takesAny = hello.cluster.isEmpty && hello.node == nil
-        let isForeign = hello.cluster != ground.configuration.cluster && !takesAny
-        let otherID = hello.clusterID.map { $0 != ground.topology?.clusterID ?? $0 } ?? false
+        let isForeign = hello.cluster != configuration.cluster && !takesAny
+        let otherID = hello.clusterID.map { $0 != topology?.clusterID ?? $0 } ?? false
         if isForeign || otherID {
             return .wrongCluster(
-                ours: ground.configuration.cluster, oursID: ground.topology?.clusterID,
+                ours: configuration.cluster, oursID: topology?.clusterID,
                 theirs: hello.cluster,
                 theirsID: hello.clusterID)
         }
-        if let peer = hello.node, !ground.peers.isPresent(hello.bootEpoch, of: peer) {
+        if let peer = hello.node, !peers.isPresent(hello.bootEpoch, of: peer) {
             return Refused(
                 Failure(
                     .badRequest,
                     "a later life of \(hello.name) than the caller's is known, at"
-                        + " \(ground.peers[peer]?.address.description ?? "an unknown address")"))
+                        + " \(peers[peer]?.address.description ?? "an unknown address")"))
         }
-        guard hello.node == ground.id else { return nil }
+        guard hello.node == id else { return nil }
         return Refused(
             Failure(
                 .badRequest,
@@ -87,7 +87,7 @@ extension Node {
 
     /// A peer turned this node away: its words.
     package mutating func refused(by peer: NodeID, _ failure: Failure) {
-        ground.warn(of: Trouble(peer: peer, name: "refused-by-peer"), failure.message)
+        warn(of: Trouble(peer: peer, name: "refused-by-peer"), failure.message)
     }
 }
 

@@ -1,0 +1,103 @@
+import GrepvineDistCore
+import GrepvineGossip
+
+/// What follows for the ground from what gossip learns.
+extension Ground {
+    /// Another process runs under this node's id, and was there first (S1).
+    mutating func giveWay(to address: Address) {
+        let reason =
+            "the name \(configuration.name) is taken: another process at \(address) runs under the"
+            + " id of this node at \(configuration.address), \(id), and the cluster knows that one;"
+            + " give each node its own --name or --data directory"
+        log(.error, "duplicate-id", ["reason": .text(reason)])
+        effects.append(.halt(reason))
+    }
+
+    /// Peers remember a later start of this node than it does itself (S1).
+    mutating func raiseBootEpoch(above known: UInt64) {
+        bootEpoch = known + 1
+        clock.rename(origin: Ground.origin(id, bootEpoch))
+        persist()
+        log(
+            .warning, "boot-epoch-raised", ["bootEpoch": .count(Int(clamping: bootEpoch))])
+        gossip.adopt(bootEpoch: bootEpoch, now: now.instant)
+    }
+
+    mutating func note(_ event: MemberEvent) {
+        let fields: KeyValuePairs<String, LogValue> = [
+            "member": .text(event.member.name), "id": .of(event.member.id),
+            "address": .of(event.member.address),
+        ]
+        switch event.kind {
+        case .joined: log(.info, "member-joined", fields)
+        case .suspected: log(.warning, "member-suspected", fields)
+        case .recovered: log(.info, "member-recovered", fields)
+        case .died: log(.warning, "member-died", fields)
+        case .left: log(.info, "member-left", fields)
+        case .restarted: log(.info, "member-restarted", fields)
+        case .metadataChanged: break
+        }
+        let isBack = event.kind == .recovered || event.kind == .restarted
+        if isBack, peers[event.member.id]?.isLinked == false {
+            effects.append(.dial(event.member.id))
+        }
+    }
+
+    /// Takes addresses and liveness from gossip, and keeps a connection to every member of the
+    /// topology and, before there is one, to every node in sight.
+    mutating func updatePeers() {
+        var wanted: [NodeID: (name: String, address: Address)] = [:]
+        for member in topology?.members ?? [] where member.id != id {
+            wanted[member.id] = (member.name, member.address)
+        }
+        // Where this node listens there is nobody else: an earlier life under another id at most.
+        for member in gossip.members
+        where member.id != id && member.bootEpoch > 0
+            && member.address != configuration.address
+        {
+            let isKnown = wanted[member.id] != nil
+            if isKnown || (member.liveness != .dead && member.liveness != .left) {
+                wanted[member.id] = (member.name, member.address)
+            }
+        }
+        let ids = wanted.keys.sorted()
+        let before = peers.all.map { Peer(id: $0.id, address: $0.address) }
+        peers.all = ids.map { id in
+            var peer =
+                peers[id]
+                ?? PeerState(
+                    id: id, outbox: Outbox(limit: limits.outboxBytes),
+                    now: now.instant)
+            peer.name = wanted[id]!.name
+            peer.address = wanted[id]!.address
+            // One that was not heard of in this life is as good as its connection.
+            if let seen = gossip.member(id), seen.bootEpoch > 0 {
+                peer.liveness = seen.liveness
+            }
+            peer.outbox.compressor = compresses(to: id) ? peers.compressor : nil
+            return peer
+        }
+        findRoutes()
+        for member in gossip.members { peers.heard(member.bootEpoch, of: member.id) }
+        let after = peers.all.map { Peer(id: $0.id, address: $0.address) }
+        if before != after { effects.append(.peers(after)) }
+    }
+
+    private func compresses(to peer: NodeID) -> Bool {
+        switch configuration.compression {
+        case .none: return false
+        case .all: return true
+        case .zones:
+            let zone =
+                gossip.member(peer)?.metadata.zone ?? topology?.member(peer)?.zone
+                ?? ""
+            return !zone.isEmpty && !configuration.zone.isEmpty
+                && zone != configuration.zone
+        }
+    }
+
+    mutating func sendTopology(to peer: NodeID) {
+        guard let topology else { return }
+        _ = send(TopologyMessage(topology), nextID(), to: peer)
+    }
+}

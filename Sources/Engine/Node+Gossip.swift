@@ -1,0 +1,64 @@
+import GrepvineDistCore
+import GrepvineGossip
+
+/// What gossip learns, and what of it matters to the rest of the node.
+extension Node {
+    /// Runs one step of the membership machine and carries out what it wants.
+    mutating func gossiped(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
+        var effects: [GossipEffect] = []
+        ground.gossip.latestBootEpoch = ground.latestBootEpoch
+        step(&ground.gossip, ground.now.instant, &effects)
+        var changed = false
+        for effect in effects {
+            switch effect {
+            case .send(let bytes, let address): ground.effects.append(.datagram(bytes, to: address))
+            case .changed(let event):
+                changed = true
+                ground.note(event)
+            case .refused(let refusal): gossipGuard.log(refusal, &ground)
+            case .bootEpochBehind(let known):
+                guard known >= ground.bootEpoch else { break }
+                ground.raiseBootEpoch(above: known)
+                if ground.topology != nil { recovery.start(&ground) }
+            case .stream(let bytes, let peer):
+                _ = ground.send(.membership, ground.nextID(), bytes, to: peer)
+            case .broadcast(let broadcast): onBroadcast(broadcast)
+            case .resolve(let name): ground.effects.append(.resolve(name))
+            case .displaced(let address): ground.giveWay(to: address)
+            }
+        }
+        if changed { membersChanged() }
+    }
+
+    /// A member's newest broadcast of one kind (S5). Kinds that this version does not know pass by.
+    private mutating func onBroadcast(_ broadcast: GossipBroadcast) {
+        guard broadcast.kind == .topology, let news = TopologyNews(broadcast.payload) else {
+            return
+        }
+        formation.onTopologyNews(news, from: broadcast.origin.id, &ground)
+    }
+
+    /// Liveness moved, or metadata: peers, formation and topology follow.
+    private mutating func membersChanged() {
+        let away = ground.peers.all.filter { $0.isLinked && !$0.isReachable }.map(\.id)
+        ground.updatePeers()
+        for peer in away where ground.isReachable(peer) { peerReturned(peer) }
+        seekTopology()
+    }
+}
+
+/// `membership`: a `StreamMessage` of gossip, which decodes it.
+enum MembershipMessage: PeerMessage {
+    static let kind = PeerKind.membership
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+    ) -> Bool {
+        var isMessage = false
+        node.gossiped {
+            isMessage = $0.receive(
+                stream: Array(body)[...], from: envelope.sender, now: $1, into: &$2)
+        }
+        return isMessage
+    }
+}
