@@ -66,7 +66,10 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     func prefetch(_ hash: KeyHash) {
         let page = page(hash)
         guard let slots = page.slots else { return }
-        grepvine_prefetch(slots + page.home(hash.fingerprint) * IndexPage.lineSlots)
+        let line = slots + page.home(hash.fingerprint) * IndexPage.lineSlots
+        grepvine_prefetch(line)
+        // Pages are kept full, so that many keys have gone on to the next line.
+        grepvine_prefetch(line + IndexPage.lineSlots)
     }
 
     /// Where the first record lies that may be that of a hash; nearly always it is. No record is

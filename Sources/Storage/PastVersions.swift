@@ -8,17 +8,21 @@ package import GrepvineDistCore
 /// A table of fixed size, in which each version has one place. What is driven out of its place
 /// leaves its stamp behind: of versions up to that one the table no longer knows whether they were
 /// here.
-struct PastVersions {
+struct PastVersions: ~Copyable {
+    /// All zeroes at first.
     private struct Place {
-        var version = Version.zero
+        var version: Version
         /// The highest stamp that was driven out.
         var forgotten: HybridClock
     }
 
-    /// 24 bytes each, taken with the first version.
     private static let count = 1 << 16
+    /// No place lies across two cache lines, and the table is one large page of 2 MiB.
+    private static let placeBytes = 32
 
-    private var places: [Place] = []
+    /// Taken with the first version.
+    private var memory: MemorySegment?
+    private var places: UnsafeMutableRawPointer?
     /// Versions up to this one may have been here in an earlier life; nil while nothing is to be
     /// remembered.
     private var start: HybridClock?
@@ -31,10 +35,7 @@ struct PastVersions {
     /// Fetches from memory what `note` will need soon.
     @inline(__always)
     func prefetch(_ version: Version) {
-        guard !places.isEmpty else { return }
-        places.withUnsafeBufferPointer {
-            grepvine_prefetch($0.baseAddress.unsafelyUnwrapped + Self.index(of: version))
-        }
+        if let place = place(of: version) { grepvine_prefetch(place) }
     }
 
     @inline(__always)
@@ -43,15 +44,14 @@ struct PastVersions {
     }
 
     private mutating func keep(_ version: Version) {
-        if places.isEmpty {
-            let none = HybridClock(rawValue: 0)
-            places = Array(repeating: Place(forgotten: none), count: Self.count)
+        if places == nil {
+            memory = MemorySegment(bytes: Self.count * Self.placeBytes)
+            places = memory?.base
         }
-        let index = Self.index(of: version)
-        let old = places[index].version
-        guard old != version else { return }
-        places[index].forgotten = max(places[index].forgotten, old.clock)
-        places[index].version = version
+        guard let place = place(of: version) else { preconditionFailure("no memory for 2 MiB") }
+        let old = place.pointee
+        guard old.version != version else { return }
+        place.pointee = Place(version: version, forgotten: max(old.forgotten, old.version.clock))
     }
 
     /// Whether the version was here and made room for another one; nil when that is forgotten.
@@ -60,16 +60,18 @@ struct PastVersions {
     func contains(_ version: Version, isOwn: Bool) -> Bool? {
         guard let start else { return nil }
         var forgotten = isOwn ? HybridClock(rawValue: 0) : start
-        if !places.isEmpty {
-            let place = places[Self.index(of: version)]
+        if let place = place(of: version)?.pointee {
             if place.version == version { return true }
             forgotten = max(forgotten, place.forgotten)
         }
         return version.clock > forgotten ? false : nil
     }
 
-    private static func index(of version: Version) -> Int {
-        Int(truncatingIfNeeded: Mix.fold(version.clock.rawValue, version.origin)) & (count - 1)
+    @inline(__always)
+    private func place(of version: Version) -> UnsafeMutablePointer<Place>? {
+        let hash = Int(truncatingIfNeeded: Mix.fold(version.clock.rawValue, version.origin))
+        let offset = (hash & (Self.count - 1)) * Self.placeBytes
+        return places?.advanced(by: offset).assumingMemoryBound(to: Place.self)
     }
 }
 

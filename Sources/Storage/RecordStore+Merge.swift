@@ -24,7 +24,9 @@ extension RecordStore {
         _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
         isCopy: Bool = false
     ) -> MergeOutcome {
-        merge(RecordWriter.Source(record), hash, expected, isCopy: isCopy)
+        var source = RecordWriter.Source(record)
+        if !record.isHead { source.stored = record.start }
+        return merge(source, hash, expected, isCopy: isCopy)
     }
 
     private mutating func merge(
@@ -204,6 +206,7 @@ extension RecordWriter.Source {
         return stored.isHead || stored.hasValue(value)
     }
 
+    @inline(__always)
     init(_ record: RecordView) {
         self.init(
             key: record.key, version: record.version, kind: record.kind, expiry: record.expiry,

@@ -53,17 +53,22 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         for item in batch { grepvine_prefetch(index.tables + item.hash.tableNumber) }
         for item in batch { index.prefetchDirectory(item.hash) }
         for item in batch { index.prefetch(item.hash) }
+        // The first records that will be replaced, whose versions go to `past`.
+        var replaced = InlineArray<32, UInt64>(repeating: 0)
+        var count = 0
         for item in batch {
             if item.use == .write { grepvine_prefetch(partitions + item.hash.tableNumber) }
             guard let found = index.candidate(for: item.hash) else { continue }
             segments.bases.prefetchHead(at: found)
-            if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 112) }
-            if item.use == .write { segments.prefetchDeath(of: found) }
+            if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 111) }
+            guard item.use == .write else { continue }
+            segments.prefetchDeath(of: found)
+            guard past.hasBegun, count < replaced.count else { continue }
+            replaced[count] = found.bits
+            count += 1
         }
-        guard past.hasBegun else { return }
-        for item in batch where item.use == .write {
-            guard let found = index.candidate(for: item.hash) else { continue }
-            past.prefetch(segments.bases.record(found).version)
+        for index in 0..<count {
+            past.prefetch(segments.bases.record(RecordAddress(slot: replaced[index])).version)
         }
     }
 

@@ -20,7 +20,7 @@ extension RecordView {
     }
 
     /// Where the newline is.
-    private var contentEnd: Int { valueStart + valueLength }
+    var contentEnd: Int { valueStart + valueLength }
 
     /// Nobody can be misled about where the next record begins, nor about whose this one is.
     var hasPlausibleHeader: Bool {
@@ -34,8 +34,9 @@ extension RecordView {
         flags & RecordLayout.expires == 0 || expiryMilliseconds > 0
     }
 
+    /// A newline and zeroes, which all lie in the last eight bytes.
     private var hasSoundEnd: Bool {
-        let end = encoded[contentEnd...]
-        return end.first == UInt8(ascii: "\n") && end.dropFirst().allSatisfy { $0 == 0 }
+        let last = start.loadUnaligned(fromByteOffset: contentEnd & ~7, as: UInt64.self)
+        return UInt64(littleEndian: last) &>> (contentEnd % 8 * 8) == UInt8(ascii: "\n")
     }
 }

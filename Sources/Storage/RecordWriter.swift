@@ -14,6 +14,8 @@ package enum RecordWriter {
         package let value: UnsafeRawBufferPointer
         /// Bytes of the whole record.
         package let size: Int
+        /// The record in its stored form, if it came as such: it is then copied in one piece.
+        var stored: UnsafeRawPointer?
 
         package init(
             key: UnsafeRawBufferPointer, version: Version, kind: RecordKind, expiry: WallTime?,
@@ -43,6 +45,11 @@ package enum RecordWriter {
     ) {
         func store(_ value: some FixedWidthInteger & BitwiseCopyable, _ offset: Int) {
             place.storeBytes(of: value.littleEndian, toByteOffset: offset, as: type(of: value))
+        }
+        if withChecksum, let stored = source.stored {
+            place.copyMemory(from: stored, byteCount: source.size)
+            return store(
+                checksum(stored, RecordView(start: stored).contentEnd), RecordLayout.checksum)
         }
         store(0 as UInt64, source.size - 8)
         store(UInt32(truncatingIfNeeded: source.value.count), RecordLayout.valueLength)

@@ -1,0 +1,20 @@
+import CLinux
+import GrepvineDistCore
+import Testing
+
+@Suite("CRC32C")
+struct ChecksumTests {
+    @Test("input of any length has the sum that the polynomial gives bit by bit")
+    func lengths() {
+        var generator = SeededGenerator(seed: 3)
+        let bytes = (0..<2500).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
+        var crc = UInt32.max
+        var wrong: [Int] = []
+        for (count, byte) in bytes.enumerated() {
+            if grepvine_crc32c(0, bytes, count) != ~crc { wrong.append(count) }
+            crc ^= UInt32(byte)
+            for _ in 0..<8 { crc = crc >> 1 ^ (crc & 1 == 1 ? 0x82f6_3b78 : 0) }
+        }
+        #expect(wrong.isEmpty)
+    }
+}
