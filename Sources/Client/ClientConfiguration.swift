@@ -45,6 +45,11 @@ public struct GrepvineClientConfiguration: Sendable {
     public var maxInFlight = 1024
     /// The largest request or response, in bytes: a value of 16 MiB with its key.
     public var maxFrame = 17 << 20
+    /// An owner that has said nothing for so long is not waited for any more. Only tests may raise
+    /// it: nodes rely on this bound (docs/decisions/0010).
+    package var ownerPatience = Duration.milliseconds(250)
+    /// A late read asks one more owner (R3). Tests that count questions turn it off.
+    package var hedges = true
 
     /// How values of Swift types become JSON and come back: dates, names of members. A new coder is
     /// made for each call.

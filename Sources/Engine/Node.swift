@@ -20,6 +20,8 @@ package struct Node: ~Copyable {
     var writes: Writes
     /// Coordinates reads (section 7).
     var reads: Reads
+    /// Answers Swift clients that ask the owners of a key themselves.
+    package let directClients = DirectClients()
     /// Atomic operations, scripts and transactions (C1–C5).
     var operations = Operations()
     /// FLUSHALL.

@@ -29,6 +29,8 @@ package struct RPCSession {
     package var wait = ValueWait()
     /// So many of the next frames read only what is there.
     private var looked = 0
+    /// So many questions of the next frame have their answers already.
+    private var answered = 0
     /// The life of the peer that greeted, and as of which `PeerTable.lives` it was the latest.
     private var life: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
     private let decoder = FrameDecoder(limit: FrameHeader.longestFrame)
@@ -69,16 +71,23 @@ package struct RPCSession {
                 state = .over
                 return
             case .frame(let header, let body, let length):
-                if waits, header.kind == FrameKind.read.rawValue, node.ground.store.hasColdValues,
+                if waits, node.ground.store.hasColdValues, answered == 0, mayWait(for: header),
                     mustWait(input.readable, node)
                 {
                     return
                 }
                 accept(header, body, node: &node, output: &output)
                 // Then the same frame comes again.
-                if !isStarved { input.consume(length) }
+                if !isStarved, answered == 0 { input.consume(length) }
             }
         }
+    }
+
+    /// Whether the frame may ask for values that are on the disk alone, and can wait for them.
+    private func mayWait(for header: FrameHeader) -> Bool {
+        let kind = FrameKind(rawValue: header.kind)
+        return !header.flags.contains(.compressed)
+            && (kind == .read || kind == .gets && state == .client)
     }
 
     /// What the next frames read and the disk must give: it does many at once.
@@ -90,15 +99,22 @@ package struct RPCSession {
         looked = 0
         var keys: [RecordStore.Prefetch] = []
         var rest = UnsafeRawBufferPointer(input)
-        while looked < Self.mostAhead,
+        func want(_ key: UnsafeRawBufferPointer) {
+            let hash = node.ground.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            keys.append(RecordStore.Prefetch(hash, for: .value))
+        }
+        while max(looked, keys.count) < Self.mostAhead,
             case .frame(let header, let body, let length) = decoder.decode(rest),
-            header.kind == FrameKind.read.rawValue, !header.flags.contains(.compressed),
-            let (wantsValue, key) = ReadMessage.decode(body)
+            mayWait(for: header)
         {
             looked += 1
-            if wantsValue {
-                let hash = node.ground.store.hash(of: key, partition: Slot(of: key.bytes).partition)
-                keys.append(RecordStore.Prefetch(hash, for: .value))
+            if header.kind == FrameKind.gets.rawValue {
+                var reader = BatchReader(body)
+                while keys.count < Self.mostAhead + ClientBatch.mostItems,
+                    let (_, key) = reader.nextKey()
+                { want(key) }
+            } else if let (wantsValue, key) = ReadMessage.decode(body), wantsValue {
+                want(key)
             }
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
@@ -120,10 +136,9 @@ package struct RPCSession {
         switch (state, FrameKind(rawValue: header.kind)) {
         case (.greeting, .hello): greet(header, body, node: &node, output: &output)
         case (.client, .request): request(header, body, node: &node, output: &output)
-        case (.client, .write), (.client, .read):
-            guard !node.answerClient(header, body, output: &output) else { return }
-            node.note(invalidFrame: "undecodable replica frame", from: address)
-            state = .over
+        case (.client, .write), (.client, .read), (.client, .writes), (.client, .reads),
+            (.client, .gets):
+            answerAsOwner(header, body, node: &node, output: &output)
         case (.client, .missed):
             guard !node.keepHint(ofClient: body) else { return }
             node.note(invalidFrame: "undecodable report of a missed write", from: address)
@@ -136,6 +151,20 @@ package struct RPCSession {
             node.handle(.frame(header, body: body, from: peer), at: node.now)
         default:
             node.note(invalidFrame: "frame of kind \(header.kind) before a greeting", from: address)
+            state = .over
+        }
+    }
+
+    private mutating func answerAsOwner(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
+        output: inout IOBuffer
+    ) {
+        let clients = node.directClients
+        switch clients.answer(header, body, after: answered, output: &output, &node.ground) {
+        case .done: answered = 0
+        case .paused(let count): answered = count
+        case .invalid:
+            node.note(invalidFrame: "undecodable replica frame", from: address)
             state = .over
         }
     }
@@ -213,7 +242,7 @@ package struct RPCSession {
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
         // The write that this one repeats may lie at an owner, under a stamp that must be beaten.
-        guard node.observe(header.clock) || !request.isWrite else {
+        guard node.ground.observe(header.clock) || !request.isWrite else {
             let failure = Failure(
                 .badRequest,
                 "the client's clock is more than \(VersionClock.tolerance) ahead of this node's; "
@@ -238,7 +267,7 @@ package struct RPCSession {
         let header = FrameHeader(
             kind: FrameKind.response.rawValue, requestID: number,
             epoch: node.ground.topology?.epoch ?? 0,
-            clock: node.clock())
+            clock: node.ground.clockForClients.rawValue)
         output.appendFrame(header, body: response.encoded())
     }
 }

@@ -7,6 +7,7 @@ import Testing
 struct EmbeddedNodeTests {
     private static var configuration: ServerConfiguration {
         var configuration = ServerConfiguration()
+        configuration.listenHost = FakeNode.unusedHost()
         configuration.port = 0
         configuration.respPort = nil
         configuration.httpPort = nil

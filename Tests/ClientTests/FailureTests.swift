@@ -11,10 +11,10 @@ struct FailureTests {
         cluster.holdData()
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
-            let failure = await thrown { try await client.get("k", timeout: .milliseconds(250)) }
+            let failure = await thrown { try await client.get("k", timeout: .seconds(1)) }
             #expect(failure?.code == .timedOut)
             #expect(failure?.isDefinite == true)
-            #expect(failure?.message.contains("0.25 seconds") == true)
+            #expect(failure?.message.contains("1.0 seconds") == true)
         }
     }
 
@@ -25,7 +25,7 @@ struct FailureTests {
         cluster.holdData()
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
-            let failure = await thrown { try await client.delete("k", timeout: .milliseconds(250)) }
+            let failure = await thrown { try await client.delete("k", timeout: .seconds(1)) }
             #expect(failure?.code == .timedOut)
             #expect(failure?.isDefinite == false)
         }
@@ -49,7 +49,7 @@ struct FailureTests {
         cluster.holdData()
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
-            _ = await thrown { try await client.get("slow", timeout: .milliseconds(250)) }
+            _ = await thrown { try await client.get("slow", timeout: .seconds(1)) }
             async let quick = client.get("quick")
             let exchanges = await cluster.nodes[0].data(2)
             cluster.nodes[0].answer(exchanges[0], .entry(FakeCluster.entry("slow")))

@@ -14,7 +14,7 @@ final class FakeNode: @unchecked Sendable {
         var request: Request
     }
 
-    /// One frame of the data path as it came in, from a client that coordinates by itself.
+    /// One question of the data path as it came in, from a client that coordinates by itself.
     struct OwnerFrame: Sendable {
         enum Body: Hashable, Sendable {
             case read(Key, wantsValue: Bool)
@@ -47,7 +47,8 @@ final class FakeNode: @unchecked Sendable {
 
     /// What a node says to a hello.
     enum Greeting {
-        case welcome
+        case welcome(
+            version: UInt16 = ProtocolVersion.supported.upperBound, keepsAllInMemory: Bool = false)
         case refuse(Failure)
         case raw([UInt8])
         case silence
@@ -67,13 +68,15 @@ final class FakeNode: @unchecked Sendable {
     let hellos = Journal<Hello>()
     let requests = Journal<Exchange>()
     let ownerFrames = Journal<OwnerFrame>()
+    /// The number of questions in each frame that may carry many.
+    let batches = Journal<Int>()
     let missed = Journal<MissedMessage>()
     let closed = Journal<UInt64>()
     let stopped = Journal<Void>()
     private let lock = Lock()
     private var script: Script = { _ in .hold }
     private var ownerScript: OwnerScript = { _ in .silence }
-    private var greeting = Greeting.welcome
+    private var greeting = Greeting.welcome()
     /// How far its wall clock is ahead of this machine's; nil for a node that tells no time.
     private var offset: Duration?
     private let wakeup: Wakeup
@@ -211,6 +214,9 @@ final class FakeNode: @unchecked Sendable {
             return MissedMessage(decoding: body).map(missed.add) ?? close(token)
         }
         if let frame = ownerFrame(header, body, token) { return take(frame, connection) }
+        if [.writes, .reads, .gets].contains(FrameKind(rawValue: header.kind)) {
+            return take(batch: body, header, connection, token)
+        }
         guard let request = try? Request(decoding: body) else { return close(token) }
         let exchange = Exchange(connection: token, header: header, request: request)
         let script = lock.withLock { self.script }
@@ -241,11 +247,47 @@ final class FakeNode: @unchecked Sendable {
         }
     }
 
-    private func take(_ frame: OwnerFrame, _ connection: Connection) {
+    private func take(
+        batch body: UnsafeRawBufferPointer, _ header: FrameHeader, _ connection: Connection,
+        _ token: UInt64
+    ) {
+        let kind = FrameKind(rawValue: header.kind)
+        var reader = BatchReader(body)
+        var items: [(UInt64, OwnerFrame.Body)] = []
+        while kind == .writes, let (id, record) = reader.nextRecord() {
+            items.append((id, .write(record)))
+        }
+        while kind != .writes, let (id, key) = reader.nextKey() {
+            items.append((id, .read(Key(Array(key)), wantsValue: kind == .gets)))
+        }
+        guard reader.isAtEnd else { return close(token) }
+        batches.add(items.count)
+        for (id, body) in items where connections[token] === connection {
+            var header = header
+            header.requestID = id
+            take(
+                OwnerFrame(connection: token, header: header, body: body), connection,
+                isBatched: true)
+        }
+    }
+
+    private func take(_ frame: OwnerFrame, _ connection: Connection, isBatched: Bool = false) {
         let script = lock.withLock { ownerScript }
         let id = frame.header.requestID
         ownerFrames.add(frame)
+        var item = ByteWriter(capacity: 24)
+        item.write(id)
         switch script(frame.body) {
+        case .write(.accepted, let epoch) where isBatched:
+            send(.written, 0, item.bytes, on: connection, epoch: epoch)
+        case .read(let answer?, let epoch)
+        where isBatched && [.value, .absent].contains(answer.state) && !answer.isRecovering:
+            if let record = answer.record {
+                return send(.values, 0, item.bytes + record.encoded(), on: connection, epoch: epoch)
+            }
+            item.write(answer.version.clock.rawValue)
+            item.write(answer.version.origin)
+            send(.versions, 0, item.bytes, on: connection, epoch: epoch)
         case .read(let answer, let epoch):
             send(.readReply, id, ReadReplyMessage(answer).encoded(), on: connection, epoch: epoch)
         case .write(let reply, let epoch):
@@ -257,11 +299,12 @@ final class FakeNode: @unchecked Sendable {
 
     private func greet(_ connection: Connection) {
         switch lock.withLock({ greeting }) {
-        case .welcome:
-            let welcome = Welcome(
-                protocolVersion: ProtocolVersion.supported.upperBound, cluster: cluster,
+        case .welcome(let version, let keepsAllInMemory):
+            var welcome = Welcome(
+                protocolVersion: version, cluster: cluster,
                 clusterID: clusterID, node: id, name: name,
                 epoch: 0)
+            welcome.keepsAllInMemory = keepsAllInMemory
             send(.welcome, 0, welcome.encoded(), on: connection)
         case .refuse(let failure): send(.refused, 0, Refused(failure).encoded(), on: connection)
         case .raw(let bytes): send(raw: bytes, on: connection)

@@ -5,19 +5,19 @@ import Testing
 /// Three scripted owners and a client that coordinates by itself.
 @Suite("Fan-out", .timeLimit(.minutes(1)))
 struct FanOutTests {
-    private static let key = Key("grape")
+    static let key = Key("grape")
 
-    private static func version(_ clock: UInt64) -> Version {
+    static func version(_ clock: UInt64) -> Version {
         Version(clock: HybridClock(rawValue: clock), origin: 5)
     }
 
-    private static func answer(_ clock: UInt64, _ value: String, whole: Bool) -> ReadAnswer {
+    static func answer(_ clock: UInt64, _ value: String, whole: Bool) -> ReadAnswer {
         let record = Record(key: key, version: version(clock), value: Array(value.utf8))
         return ReadAnswer(record, at: SystemClock.wall(), withValue: whole)
     }
 
     /// Reads find `value`, writes are taken.
-    private static func owner(_ clock: UInt64, _ value: String) -> FakeNode.OwnerScript {
+    static func owner(_ clock: UInt64, _ value: String) -> FakeNode.OwnerScript {
         { body in
             switch body {
             case .read(_, let wantsValue): .read(answer(clock, value, whole: wantsValue))
@@ -26,14 +26,22 @@ struct FanOutTests {
         }
     }
 
-    /// Three owners of every key, and a client that is connected to all of them.
-    private func withOwners(
-        _ body: (Client, FakeCluster) async throws -> Void
+    /// Three owners of every key, and a client that is connected to all of them. Unless a test
+    /// says otherwise the client waits for slow owners, so that a busy machine changes nothing.
+    func withOwners(
+        greeting: FakeNode.Greeting = .welcome(), hedges: Bool = false,
+        patience: Duration = .seconds(50), _ body: (Client, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
-        for node in cluster.nodes { node.onOwnerFrame(Self.owner(10, "purple")) }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        for node in cluster.nodes {
+            node.onHello(greeting)
+            node.onOwnerFrame(Self.owner(10, "purple"))
+        }
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        (configuration.hedges, configuration.ownerPatience) = (hedges, patience)
+        configuration.timeout = .seconds(30)
+        try await withClient(configuration) { client in
             // Dials the owners; from then on the client may coordinate.
             for owner in 0..<3 {
                 _ = try await client.get(cluster.key(ownedBy: owner), consistency: .quorum)
@@ -45,13 +53,13 @@ struct FanOutTests {
         }
     }
 
-    private func preferred(_ cluster: FakeCluster) -> [FakeNode] {
+    func preferred(_ cluster: FakeCluster) -> [FakeNode] {
         let first = Int(Partition(of: Self.key).number) % 3
         return (0..<3).map { cluster.nodes[(first + $0) % 3] }
     }
 
     /// Requests that go through a coordinator, for the key.
-    private func coordinated(_ cluster: FakeCluster) -> [Request] {
+    func coordinated(_ cluster: FakeCluster) -> [Request] {
         cluster.nodes.flatMap(\.dataRequests).filter {
             switch $0 {
             case .get(Self.key, _, _), .set(Self.key, _, _, _, _, _): true
@@ -60,7 +68,7 @@ struct FanOutTests {
         }
     }
 
-    private func frames(_ node: FakeNode) -> [FakeNode.OwnerFrame] {
+    func frames(_ node: FakeNode) -> [FakeNode.OwnerFrame] {
         node.ownerFrames.all.filter {
             switch $0.body {
             case .read(let key, _): key == Self.key
@@ -102,6 +110,55 @@ struct FanOutTests {
         }
     }
 
+    @Test(
+        "a write that all owners have answered without deciding it goes on through a coordinator",
+        arguments: [WriteCoordinator.Reply.held, .promised])
+    func undecided(_ reply: WriteCoordinator.Reply) async throws {
+        try await withOwners { client, cluster in
+            for node in preferred(cluster).dropFirst() { node.onOwnerFrame { _ in .write(reply) } }
+            let receipt = try await client.set(Self.key, [1], consistency: .quorum)
+            #expect(receipt == FakeCluster.receipt)
+            guard case .set(_, _, _, _, _, let retried)? = coordinated(cluster).first,
+                case .write(let attempt)? = frames(preferred(cluster)[0]).first?.body
+            else { throw Failure(.badResponse, "no second attempt") }
+            #expect(retried == attempt.version)
+        }
+    }
+
+    @Test("calls that come together share frames, and no frame has more than a node takes")
+    func batches() async throws {
+        try await withOwners { client, cluster in
+            for node in cluster.nodes { node.onOwnerFrame { _ in .read(.absent()) } }
+            let keys = (0..<1000).map { Key("key-\($0)") }
+            let sizes = { cluster.nodes.flatMap(\.batches.all) }
+            // How many calls one turn finds is up to the scheduler.
+            while sizes().max() ?? 0 < 2 {
+                _ = try await client.get(keys, consistency: .quorum)
+            }
+            #expect(sizes().max() ?? 0 <= ClientBatch.mostItems)
+        }
+    }
+
+    @Test("nodes of an earlier protocol version get a frame for each question")
+    func olderNodes() async throws {
+        try await withOwners(greeting: .welcome(version: 5)) { client, cluster in
+            let entry = try await client.get(Self.key, consistency: .quorum)
+            let receipt = try await client.set(Self.key, [1], consistency: .all)
+            #expect(entry?.text == "purple" && receipt.acks == 3)
+            #expect(cluster.nodes.flatMap(\.batches.all).isEmpty)
+        }
+    }
+
+    @Test("owners that keep everything in memory send the value in turns")
+    func rotation() async throws {
+        try await withOwners(greeting: .welcome(keepsAllInMemory: true)) { client, cluster in
+            for _ in 0..<3 { _ = try await client.get(Self.key, consistency: .all) }
+            for node in cluster.nodes {
+                #expect(frames(node).count { $0.body == .read(Self.key, wantsValue: true) } == 1)
+            }
+        }
+    }
+
     @Test("owners that differ are left to a coordinator, which repairs them (R2)")
     func mismatch() async throws {
         try await withOwners { client, cluster in
@@ -132,7 +189,7 @@ struct FanOutTests {
 
     @Test("a write that never took effect, as its owners know later, is written anew (W2)")
     func anew() async throws {
-        try await withOwners { client, cluster in
+        try await withOwners(patience: .seconds(1)) { client, cluster in
             let owners = preferred(cluster)
             owners[1].onOwnerFrame { _ in .silence }
             owners[2].onOwnerFrame { _ in .write(.superseded(Self.version(.max >> 1))) }
@@ -185,7 +242,7 @@ struct FanOutTests {
 
     @Test("with one owner silent the other two answer", arguments: 0..<3)
     func silent(_ place: Int) async throws {
-        try await withOwners { client, cluster in
+        try await withOwners(hedges: true) { client, cluster in
             preferred(cluster)[place].onOwnerFrame { _ in .silence }
             let entry = try await client.get(Self.key, consistency: .quorum)
             #expect(entry?.version == Self.version(10))
@@ -197,7 +254,7 @@ struct FanOutTests {
 
     @Test("an owner that took a write is told of the one that did not answer (H1)")
     func missed() async throws {
-        try await withOwners { client, cluster in
+        try await withOwners(patience: .seconds(1)) { client, cluster in
             let owners = preferred(cluster)
             owners[2].onOwnerFrame { _ in .silence }
             let receipt = try await client.set(Self.key, [1], consistency: .quorum)
@@ -227,7 +284,7 @@ struct FanOutTests {
 
     @Test("too few answers send the call through a coordinator that is not silent")
     func twoSilent() async throws {
-        try await withOwners { client, cluster in
+        try await withOwners(patience: .seconds(1)) { client, cluster in
             let owners = preferred(cluster)
             for node in owners[...1] {
                 node.onOwnerFrame { _ in .silence }
@@ -252,95 +309,5 @@ struct FanOutTests {
             }.map(\.header.epoch)
             #expect(epochs == [2])
         }
-    }
-
-    @Test("a recovering owner does not count towards a read (R5)")
-    func recovering() async throws {
-        try await withOwners { client, cluster in
-            preferred(cluster)[0].onOwnerFrame { _ in .read(.absent(isRecovering: true)) }
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            #expect(entry?.text == "purple" || coordinated(cluster).count == 1)
-            #expect(entry != nil)
-        }
-    }
-
-    @Test("a slow owner is not waited for: the next one is asked, and it is no worse for that (R3)")
-    func hedged() async throws {
-        try await withOwners { client, cluster in
-            let owners = preferred(cluster)
-            owners[0].onOwnerFrame { _ in .silence }
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            #expect(entry?.version == Self.version(10))
-            #expect(frames(owners[2]).map(\.body) == [.read(Self.key, wantsValue: true)])
-            owners[0].onOwnerFrame(Self.owner(10, "purple"))
-            _ = try await client.get(Self.key, consistency: .quorum)
-            // After a silence that was noticed it would be asked last.
-            #expect(frames(owners[0]).count == 2)
-            #expect(coordinated(cluster).isEmpty)
-        }
-    }
-
-    @Test("ONE asks one owner and says that it may be stale; a version to reach asks on (R4)")
-    func one() async throws {
-        try await withOwners { client, cluster in
-            let owners = preferred(cluster)
-            let entry = try await client.get(Self.key, consistency: .one)
-            #expect(entry?.text == "purple" && entry?.mayBeStale == true)
-            #expect(cluster.nodes.map { frames($0).count }.reduce(0, +) == 1)
-            owners[2].onOwnerFrame(Self.owner(12, "ripe"))
-            let newer = try await client.get(
-                Self.key, consistency: .one, atLeast: Self.version(11))
-            #expect(newer?.text == "ripe")
-            #expect(coordinated(cluster).isEmpty)
-        }
-    }
-
-    @Test("a session never reads behind what it has seen, and says so when nobody can help (R4)")
-    func session() async throws {
-        try await withOwners { client, cluster in
-            let owners = preferred(cluster)
-            let session = client.session()
-            owners[0].onOwnerFrame(Self.owner(12, "ripe"))
-            #expect(try await session.get(Self.key)?.text == "ripe")
-            owners[0].onOwnerFrame(Self.owner(10, "purple"))
-            owners[1].onOwnerFrame(Self.owner(12, "ripe"))
-            #expect(try await session.get(Self.key)?.text == "ripe")
-            // Its own write is on no owner any more; what they hold is older.
-            let written = try await session.set(Self.key, "mine", consistency: .quorum)
-            for node in cluster.nodes {
-                node.onRequest { _ in .answer(.failure(Failure(.stale, "nobody has it"))) }
-            }
-            let failure = await thrown { try await session.get(Self.key) }
-            #expect(failure?.code == .stale)
-            #expect(
-                coordinated(cluster).last == .get(Self.key, .one, atLeast: written.version))
-            #expect(try await client.get(Self.key, consistency: .one)?.text == "purple")
-        }
-    }
-
-    @Test("an expiry that is kept and a level that is not named go through an owner")
-    func others() async throws {
-        try await withOwners { client, cluster in
-            _ = try await client.get(Self.key)
-            try await client.set(Self.key, [1], consistency: .one)
-            try await client.set(Self.key, [1], expiration: .keep, consistency: .quorum)
-            try await client.set(Self.key, [1])
-            #expect(coordinated(cluster).count == 4)
-            for node in cluster.nodes { #expect(frames(node).isEmpty) }
-        }
-    }
-
-    @Test("a proxy gets requests only")
-    func proxy() async throws {
-        let cluster = try FakeCluster(3, replicas: 3)
-        defer { cluster.stop() }
-        try await withClient(ClientConfiguration(proxy: cluster.seeds[1])) { client in
-            for _ in 0..<5 {
-                _ = try await client.get(Self.key, consistency: .quorum)
-                try await client.set(Self.key, [1], consistency: .quorum)
-            }
-        }
-        #expect(cluster.nodes.map { $0.dataRequests.count } == [0, 10, 0])
-        for node in cluster.nodes { #expect(node.ownerFrames.all.isEmpty) }
     }
 }

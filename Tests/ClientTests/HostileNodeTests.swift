@@ -116,7 +116,7 @@ struct HostileNodeTests {
         }
         mute.onHello(.silence)
         var configuration = ClientConfiguration(seeds: [mute.address, cluster.seeds[0]])
-        configuration.connectTimeout = .milliseconds(100)
+        configuration.connectTimeout = .seconds(1)
         try await withClient(configuration) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")

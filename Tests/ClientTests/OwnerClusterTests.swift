@@ -11,9 +11,10 @@ struct OwnerClusterTests {
         private(set) var servers: [Server] = []
         private var loops: [WorkerThread?] = []
 
-        init() throws {
+        init(longestValue: Int) throws {
             for number in 1...3 {
                 var configuration = ServerConfiguration()
+                configuration.listenHost = FakeNode.unusedHost()
                 configuration.port = 0
                 configuration.respPort = nil
                 configuration.httpPort = nil
@@ -22,7 +23,7 @@ struct OwnerClusterTests {
                 configuration.node.expected = 3
                 // The first waits for the others, at an address where nobody is.
                 configuration.node.seeds = [servers.first?.address ?? FakeCluster.deadAddress()]
-                configuration.node.limits.value = 1000
+                configuration.node.limits.value = longestValue
                 configuration.node.use(gossipPreset: "local")
                 let log = LogWriter(node: "n\(number)", minimum: .error)
                 servers.append(try Server(configuration, log: log))
@@ -39,10 +40,13 @@ struct OwnerClusterTests {
     }
 
     /// Runs `body` with a client that is connected to all three.
-    private func withCluster(_ body: (Client, Cluster) async throws -> Void) async throws {
-        let cluster = try Cluster()
+    private func withCluster(
+        longestValue: Int = 1000, _ body: (Client, Cluster) async throws -> Void
+    ) async throws {
+        let cluster = try Cluster(longestValue: longestValue)
         defer { for index in 0..<3 { cluster.stop(index) } }
-        let configuration = ClientConfiguration(seeds: cluster.servers.map(\.address))
+        var configuration = ClientConfiguration(seeds: cluster.servers.map(\.address))
+        configuration.ownerPatience = .seconds(2)
         try await withClient(configuration) { client in
             while await thrown({ try await client.set("warm", [1], consistency: .all) }) != nil {
                 try await Task.sleep(for: .milliseconds(20))
@@ -87,6 +91,27 @@ struct OwnerClusterTests {
             }
             let none = try await client.get("none", consistency: .all)
             #expect(none == nil)
+        }
+    }
+
+    @Test("short, long, deleted, expired and absent keys in the same frames get their own answers")
+    func mixed() async throws {
+        try await withCluster(longestValue: 1 << 20) { client, _ in
+            let keys = (0..<150).map { Key("key-\($0)") }
+            var expected: [Key: [UInt8]] = [:]
+            for (number, key) in keys.enumerated() where number % 6 != 5 {
+                let size = [10, 60_000, 300_000, 10, 10][number % 6]
+                let value = [UInt8](repeating: UInt8(number), count: size)
+                let past = Expiration.at(SystemClock.wall() + .seconds(-10))
+                try await client.set(
+                    key, value, expiration: number % 6 == 3 ? past : .never, consistency: .all)
+                if number % 6 == 4 { try await client.delete(key, consistency: .all) }
+                if number % 6 < 3 { expected[key] = value }
+            }
+            for level in [Consistency.one, .quorum, .all] {
+                let found = try await client.get(keys, consistency: level, timeout: .seconds(60))
+                #expect(keys.filter { found[$0]?.value != expected[$0] } == [])
+            }
         }
     }
 

@@ -47,7 +47,7 @@ final class Call: @unchecked Sendable {
     private let cancelled = Atomic(false)
 
     // The engine's own.
-    var place = Place.nowhere
+    @safe @exclusivity(unchecked) var place = Place.nowhere
     /// Nodes that are not to be asked again for this call.
     var tried: [Address] = []
     /// Why some of them could not be reached.

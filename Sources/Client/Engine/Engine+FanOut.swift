@@ -5,8 +5,6 @@ import GrepvineTransport
 /// owners instead of two through one of them (docs/decisions/0008). Whatever is not the plain case
 /// goes the long way, through an owner, which keeps every promise.
 extension Engine {
-    /// An owner that has said nothing for so long is not waited for any more.
-    static let ownerPatience = Duration.milliseconds(250)
     /// After an owner refused our stamps, or we theirs, nodes stamp our writes for so long (V3).
     private static let stampPause = Duration.seconds(1)
 
@@ -14,16 +12,16 @@ extension Engine {
     /// names.
     func fanOut(_ call: Call) -> Bool {
         guard call.mayFanOut, case .direct = configuration.routing,
-            case .owner(let partition) = call.target, let topology
+            case .owner(let partition) = call.target
         else { return false }
         call.mayFanOut = false
         switch call.request {
         case .get(let key, let level?, let atLeast):
-            let links = ownerLinks(of: partition, topology)
-            return read(key, level, atLeast, call, links, topology)
+            guard let owners = owners(of: partition) else { return false }
+            return read(key, level, atLeast, call, owners)
         case .set(let key, let value, let contentType, let expiration, let level?, nil)
         where level != .one && expiration != .keep:
-            guard stampsAgain <= now else { return false }
+            guard stampsAgain <= now, let owners = owners(of: partition) else { return false }
             let version = clock.next(at: SystemClock.wall())
             var expiry: WallTime?
             switch expiration {
@@ -36,61 +34,71 @@ extension Engine {
             }
             let record = Record(
                 key: key, version: version, expiry: expiry, contentType: contentType, value: value)
-            return write(record, level, call, ownerLinks(of: partition, topology), topology)
+            return write(record, level, call, owners.preferred)
         default: return false
         }
     }
 
-    /// In the order of the topology. Those without a connection are dialled, for the next call.
-    private func ownerLinks(of partition: Partition, _ topology: Topology) -> [Link] {
-        topology.ownerIndexes(of: partition).map { index in
-            let link = memberLinks[Int(index)]
-            if link.state == .idle, link.retryAt <= now { connect(link) }
-            return link
+    /// Owners without a connection are dialled, for the next call.
+    private func owners(of partition: Partition) -> OwnerGroup? {
+        let group =
+            ownerGroups[partition] ?? topology.map { ownerGroups.make(partition, $0, memberLinks) }
+        guard let group, group.canBeAsked else { return nil }
+        for link in group.preferred.links where link.state == .idle && link.retryAt <= now {
+            connect(link)
         }
+        return group
     }
 
     private func read(
-        _ key: Key, _ level: Consistency, _ atLeast: Version?, _ call: Call, _ links: [Link],
-        _ topology: Topology
+        _ key: Key, _ level: Consistency, _ atLeast: Version?, _ call: Call, _ group: OwnerGroup
     ) -> Bool {
         let size = FrameHeader.size + ReadMessage.headSize + key.bytes.count
-        guard let ordered = ordered(links, taking: size, level) else { return false }
-        let fanOut = start(call, key, ordered)
-        fanOut.read = ReadCoordinator(
-            owners: fanOut.links.map(\.member), level: level, atLeast: atLeast ?? .zero)
-        for ask in fanOut.read?.start() ?? [] { send(ask, of: fanOut, topology.epoch) }
+        guard let order = order(of: group, taking: size, level) else { return false }
+        let fanOut = start(call, key, order.links)
+        fanOut.read = ReadCoordinator(owners: order.ids, level: level, atLeast: atLeast ?? .zero)
+        for ask in fanOut.read?.start() ?? [] { sendRead(of: fanOut, wantsValue: ask.wantsValue) }
         planHedge(of: fanOut)
         return true
     }
 
     /// The order in which a read asks owners; nil when too few can be asked.
-    private func ordered(_ links: [Link], taking size: Int, _ level: Consistency) -> [Link]? {
-        if !links.isEmpty, links.allSatisfy({ canTake(size, $0) && !$0.isSilent }) { return links }
+    private func order(of group: OwnerGroup, taking size: Int, _ level: Consistency) -> OwnerOrder?
+    {
+        let links = group.preferred.links
+        if links.allSatisfy({ canTake(size, $0) && !$0.isSilent }) {
+            // A preferred owner that evicts has to see what is read (E1).
+            let isFree = level != .one && links.allSatisfy { $0.keepsAllInMemory }
+            return isFree ? group.order(inTurn: turns) : group.preferred
+        }
         let usable = links.filter { canTake(size, $0) }
         guard usable.count >= max(1, level.needed(of: links.count)) else { return nil }
         // Who said nothing lately comes last, so that its silence costs the first readers only.
         let rest = links.filter { link in !usable.contains { $0 === link } }
-        return usable.filter { !$0.isSilent } + usable.filter(\.isSilent) + rest
+        return OwnerOrder(usable.filter { !$0.isSilent } + usable.filter(\.isSilent) + rest)
     }
 
     /// Only when every owner can be reached: a coordinator that is a node goes on trying for those
     /// that miss the write.
     private func write(
-        _ record: Record, _ level: Consistency, _ call: Call, _ links: [Link],
-        _ topology: Topology
+        _ record: Record, _ level: Consistency, _ call: Call, _ owners: OwnerOrder
     ) -> Bool {
         let bytes = record.encoded()
         let size = FrameHeader.size + WriteMessage.size + bytes.count
-        guard size <= configuration.maxFrame, links.allSatisfy({ canTake(size, $0) })
+        guard size <= configuration.maxFrame, owners.links.allSatisfy({ canTake(size, $0) })
         else { return false }
-        let fanOut = start(call, record.key, links)
-        fanOut.write = WriteCoordinator(
-            owners: links.map(\.member), level: level, version: record.version)
-        for link in links {
-            guard let connection = link.connection else { continue }
-            let header = ask(fanOut, on: link, connection, .write, topology.epoch)
-            connection.output.appendWrite(header, record: bytes)
+        let fanOut = start(call, record.key, owners.links)
+        fanOut.write = WriteCoordinator(owners: owners.ids, level: level, version: record.version)
+        for _ in owners.links.indices {
+            let link = fanOut.askNext()
+            markDirty(link)
+            if link.takesBatches, bytes.count <= ClientBatch.longestItem {
+                if link.writes.add(fanOut.id, bytes) { closeBatches(of: link) }
+            } else {
+                // Writes arrive in the order of their stamps, or the earlier ones would be refused.
+                closeBatches(of: link)
+                link.connection?.output.appendWrite(header(.write, of: fanOut), record: bytes)
+            }
         }
         return true
     }
@@ -103,35 +111,36 @@ extension Engine {
     }
 
     private func start(_ call: Call, _ key: Key, _ links: [Link]) -> FanOut {
-        let fanOut = FanOut(call, key, links, due: now + Self.ownerPatience)
+        let fanOut = FanOut(
+            fanOuts.nextID, call, key, links, due: now + configuration.ownerPatience)
+        fanOuts.append(fanOut)
         call.place = .fanned(fanOut)
         wake(at: min(call.deadline, fanOut.due))
         return fanOut
     }
 
-    func send(_ question: ReadCoordinator.Ask, of fanOut: FanOut, _ epoch: UInt64) {
-        guard let link = fanOut.link(to: question.owner), let connection = link.connection
-        else { return }
-        let header = ask(fanOut, on: link, connection, .read, epoch)
-        connection.output.appendRead(
-            header, wantsValue: question.wantsValue, key: fanOut.key.bytes)
+    /// Asks the first owner that was not asked yet.
+    func sendRead(of fanOut: FanOut, wantsValue: Bool) {
+        let link = fanOut.askNext(forValue: wantsValue)
+        let key = fanOut.key.bytes
+        markDirty(link)
+        guard link.takesBatches, key.count <= ClientBatch.longestItem,
+            // Only an answer of its own says whether the version that the reader knows was deleted.
+            fanOut.read?.atLeast == .zero
+        else {
+            link.connection?.output.appendRead(
+                header(.read, of: fanOut), wantsValue: wantsValue, key: key)
+            return
+        }
+        let isFull = wantsValue ? link.gets.add(fanOut.id, key) : link.reads.add(fanOut.id, key)
+        if isFull { closeBatches(of: link) }
     }
 
-    /// Notes one question; the frame with this header comes next.
-    private func ask(
-        _ fanOut: FanOut, on link: Link, _ connection: Connection, _ kind: FrameKind,
-        _ epoch: UInt64
-    ) -> FrameHeader {
-        lastRequest += 1
-        let start = connection.bytesSent + UInt64(connection.output.count)
-        link.asks[lastRequest] = OwnerAsk(fanOut: fanOut, owner: link.member, start: start)
-        fanOut.open.append((lastRequest, link))
-        fanOut.asked += 1
-        markDirty(link)
-        return FrameHeader(
-            kind: kind.rawValue, requestID: lastRequest, epoch: epoch,
-            clock: clock.latest.rawValue,
-            deadline: Self.wireDeadline(fanOut.call.deadline - now))
+    /// The header of a question that has a frame of its own.
+    private func header(_ kind: FrameKind, of fanOut: FanOut) -> FrameHeader {
+        FrameHeader(
+            kind: kind.rawValue, requestID: fanOut.id, epoch: topology?.epoch ?? 0,
+            clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.call.deadline - now))
     }
 
     /// Whether a time is about what the cluster's clocks say.
@@ -158,7 +167,7 @@ extension Engine {
     }
 
     func forget(_ fanOut: FanOut) {
-        for (id, link) in fanOut.open { link.asks[id] = nil }
-        fanOut.open = []
+        fanOut.settleAll()
+        fanOuts.remove(fanOut.id)
     }
 }

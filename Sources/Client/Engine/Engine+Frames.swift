@@ -68,10 +68,11 @@ extension Engine {
             respond(response, to: header.requestID, on: link)
             observe(header.clock)
             hint(epoch: header.epoch, at: link.address)
-        case (.ready, .writeReply):
-            unsafe try receive(writeReply: body, header, on: link)
-        case (.ready, .readReply):
-            unsafe try receive(readReply: body, header, on: link)
+        case (.ready, .writeReply), (.ready, .readReply), (.ready, .written), (.ready, .versions),
+            (.ready, .values):
+            guard unsafe onOwnerFrame(header, body, on: link) else {
+                throw .invalid("an owner's answer")
+            }
         default: throw .invalid("a frame of another kind than \(header.kind)")
         }
     }
@@ -98,6 +99,10 @@ extension Engine {
         link.failures = 0
         link.lastFailure = nil
         link.node = welcome.node
+        link.takesBatches =
+            welcome.protocolVersion >= ProtocolVersion.batchesOfClients
+            && configuration.maxFrame >= ClientBatch.longestReply
+        link.keepsAllInMemory = welcome.keepsAllInMemory
         mapMembers()
         let queued = link.queue
         link.queue = []

@@ -4,26 +4,37 @@ import GrepvineDistCore
 extension Engine {
     func planHedge(of fanOut: FanOut) {
         fanOut.began = now
-        guard fanOut.read?.canHedge == true else { return }
+        guard configuration.hedges, fanOut.read?.canHedge == true else { return }
         hedgeBudget.earn()
-        let usual = fanOut.open.reduce(TailLatency.floor) { max($0, $1.link.tail.value) }
+        var usual: Int64 = 0
+        for place in 0..<fanOut.asked { usual = max(usual, fanOut.links[place].tail.nanoseconds) }
+        // A millisecond on top, so that no timer fires while answers come as fast as they can.
+        let late = Instant(nanoseconds: now.nanoseconds + usual + 1_000_000)
         // Then silence is noticed anyway.
-        guard usual < Self.ownerPatience else { return }
-        hedges.add(fanOut, due: now + usual)
+        guard late < fanOut.due else { return }
+        fanOut.late = late
+        nextHedge = min(nextHedge, late)
     }
 
-    /// Whoever answers first counts. Nothing happens when the answer is there.
-    func hedge(_ fanOut: FanOut) {
-        guard !fanOut.open.isEmpty, fanOut.began != nil, fanOut.read?.canHedge == true,
+    /// Looks at all reads that are under way, at most once in a millisecond.
+    func hedgeLateReads() {
+        var next = Instant.distantFuture
+        for fanOut in fanOuts.all {
+            if fanOut.late <= now { hedge(fanOut) } else { next = min(next, fanOut.late) }
+        }
+        nextHedge = max(next, now + TailLatency.floor)
+    }
+
+    /// Whoever answers first counts.
+    private func hedge(_ fanOut: FanOut) {
+        fanOut.late = .distantFuture
+        guard fanOut.began != nil, fanOut.read?.canHedge == true,
             fanOut.links[fanOut.asked].state == .ready, hedgeBudget.spend()
         else { return }
         fanOut.began = nil
-        for (_, link) in fanOut.open { link.tail.exceeded() }
-        guard let hedge = fanOut.read?.hedge() else { return }
-        send(hedge, of: fanOut, topology?.epoch ?? 0)
-    }
-
-    func noteAnswer(to ask: OwnerAsk, on link: Link) {
-        if let began = ask.fanOut.began { link.tail.note(now - began) }
+        for place in 0..<fanOut.asked where fanOut.awaits(place) {
+            fanOut.links[place].tail.exceeded()
+        }
+        if let hedge = fanOut.read?.hedge() { ask([hedge], of: fanOut) }
     }
 }

@@ -96,7 +96,7 @@ extension Engine {
     func fail(_ link: Link, _ failure: Failure) {
         let wasReady = link.state == .ready
         let sent = link.inFlight.sorted { $0.key < $1.key }
-        let asks = link.asks.sorted { $0.key < $1.key }
+        let asks = fanOuts.all.compactMap { fanOut in fanOut.settle(on: link).map { (fanOut, $0) } }
         let queued = link.queue
         let connection = link.connection
         close(link)
@@ -108,9 +108,8 @@ extension Engine {
                 guard case .sent(_, _, let start) = call.place else { continue }
                 lost(call, start: start, on: link, connection, failure)
             }
-            for (id, ask) in asks {
-                ask.fanOut.open.removeAll { $0.id == id }
-                lost(ask, wasTransmitted: connection.bytesSent > ask.start)
+            for (fanOut, place) in asks {
+                lost(fanOut, at: place, wasTransmitted: fanOut.id < link.firstUnsent)
             }
         }
         for call in queued {
@@ -136,7 +135,9 @@ extension Engine {
         link.alternatives = []
         link.queue = []
         link.inFlight = [:]
-        link.asks = [:]
+        link.writes.removeAll()
+        link.reads.removeAll()
+        link.gets.removeAll()
         link.isSilent = false
         link.orphans = []
         link.silentTimeouts = 0
@@ -180,8 +181,21 @@ extension Engine {
         }
     }
 
+    /// Moves the questions that were gathered into the output.
+    func closeBatches(of link: Link) {
+        guard let connection = link.connection else { return }
+        let (epoch, stamp) = (topology?.epoch ?? 0, clock.latest)
+        link.writes.move(to: &connection.output, epoch: epoch, clock: stamp)
+        link.reads.move(to: &connection.output, epoch: epoch, clock: stamp)
+        link.gets.move(to: &connection.output, epoch: epoch, clock: stamp)
+    }
+
     private func flush(_ link: Link, _ connection: Connection) {
-        switch connection.flush() {
+        closeBatches(of: link)
+        let before = connection.bytesSent
+        let outcome = connection.flush()
+        if connection.bytesSent > before { link.firstUnsent = fanOuts.nextID }
+        switch outcome {
         case .done, .held: watch(link, connection, .read)
         case .wouldBlock: watch(link, connection, [.read, .write])
         case .failed: fail(link, Self.unreachable(link, "the connection broke while sending"))

@@ -6,24 +6,20 @@ import GrepvineTransport
 extension Engine {
     /// Waits for the owners that have not answered, unless they have been silent before.
     func linger(_ fanOut: FanOut) {
-        guard fanOut.open.contains(where: { !$0.link.isSilent }) else { return tellMissed(fanOut) }
-        fanOut.due = now + Self.ownerPatience
+        let isWorthWaiting = (0..<fanOut.asked).contains {
+            fanOut.awaits($0) && !fanOut.links[$0].isSilent
+        }
+        guard isWorthWaiting else { return tellMissed(fanOut) }
+        fanOut.due = now + configuration.ownerPatience
         wake(at: fanOut.due)
     }
 
-    /// An owner answers after the caller was.
-    func learn(_ reply: WriteCoordinator.Reply, _ ask: OwnerAsk) {
-        guard let version = ask.fanOut.write?.version else { return }
-        _ = ask.fanOut.write?.receive(reply, from: ask.owner, attempt: version)
-        if ask.fanOut.open.isEmpty { tellMissed(ask.fanOut) }
-    }
-
     func tellMissed(_ fanOut: FanOut) {
-        for (_, link) in fanOut.open { link.isSilent = true }
+        fanOut.noteSilence()
         forget(fanOut)
         guard let write = fanOut.write, !write.missing.isEmpty,
-            let holder = write.holders.lazy.compactMap({ fanOut.link(to: $0) }).first(where: {
-                $0.state == .ready
+            let holder = fanOut.links.first(where: {
+                $0.state == .ready && write.holders.contains($0.member)
             }), let connection = holder.connection
         else { return }
         for owner in write.missing {

@@ -3,91 +3,124 @@ import GrepvineTransport
 
 /// What owners answer to operations that the client coordinates by itself.
 extension Engine {
-    func receive(
-        writeReply body: UnsafeRawBufferPointer, _ header: FrameHeader, on link: Link
-    ) throws(MsgpackError) {
-        guard let message = unsafe WriteReplyMessage(decoding: body) else {
-            throw .invalid("a write's answer")
-        }
+    /// False when the bytes make no sense. Answers before such bytes have counted.
+    func onOwnerFrame(_ header: FrameHeader, _ body: UnsafeRawBufferPointer, on link: Link) -> Bool
+    {
         hear(header.clock)
         observe(header.clock)
-        guard let ask = answered(header, on: link) else { return }
-        if ask.fanOut.isAnswered { return learn(message.reply, ask) }
-        if message.reply == .refused(.clockSkew) { pauseStamps() }
-        if case .superseded(let version) = message.reply { observe(version.clock.rawValue) }
-        if case .notOwner(let epoch) = message.reply {
-            return fallBack(ask.fanOut, learning: epoch, from: link)
+        defer { hint(epoch: header.epoch, at: link.address) }
+        let epoch = header.epoch
+        var reader = unsafe BatchReader(body)
+        switch FrameKind(rawValue: header.kind) {
+        case .writeReply:
+            guard let message = unsafe WriteReplyMessage(decoding: body) else { return false }
+            onWriteReply(message.reply, to: header.requestID, epoch, on: link)
+            return true
+        case .readReply:
+            guard let message = unsafe ReadReplyMessage(decoding: body) else { return false }
+            onReadReply(to: header.requestID, epoch, on: link) { _ in message.answer }
+            return true
+        case .written:
+            while let id = reader.nextID() { onWriteReply(.accepted, to: id, epoch, on: link) }
+        case .versions:
+            while let (id, version) = reader.nextVersion() {
+                onReadReply(to: id, epoch, on: link) { wantsValue in
+                    guard version != .zero else { return .absent() }
+                    // An owner that was asked for the value would have sent one if there were one.
+                    return ReadAnswer(version: version, state: wantsValue ? .tombstone : .value)
+                }
+            }
+        case .values:
+            while let (id, record) = reader.nextRecord() {
+                guard record.kind == .value else { return false }
+                onReadReply(to: id, epoch, on: link) { _ in
+                    ReadAnswer(version: record.version, state: .value, record: record)
+                }
+            }
+        default: return false
         }
-        receive(message.reply, ask)
+        return reader.isAtEnd
     }
 
-    func receive(
-        readReply body: UnsafeRawBufferPointer, _ header: FrameHeader, on link: Link
-    ) throws(MsgpackError) {
-        guard let message = unsafe ReadReplyMessage(decoding: body) else {
-            throw .invalid("a read's answer")
+    private func onWriteReply(
+        _ reply: WriteCoordinator.Reply, to id: UInt64, _ epoch: UInt64, on link: Link
+    ) {
+        guard let fanOut = fanOuts[id], fanOut.write != nil, let place = fanOut.settle(on: link)
+        else { return }
+        if !fanOut.isAnswered {
+            guard mayCount(fanOut, epoch, from: link) else { return }
+            switch reply {
+            case .refused(.clockSkew): pauseStamps()
+            case .superseded(let version): observe(version.clock.rawValue)
+            case .notOwner(let epoch): return fallBack(fanOut, learning: epoch, from: link)
+            default: break
+            }
         }
-        hear(header.clock)
-        observe(header.clock)
-        guard let ask = answered(header, on: link) else { return }
-        noteAnswer(to: ask, on: link)
-        guard let answer = message.answer else {
-            return fallBack(ask.fanOut, learning: header.epoch, from: link)
+        count(reply, of: fanOut, at: place)
+    }
+
+    /// - Parameter answer: is told whether the owner was asked for the value; nil for no owner.
+    private func onReadReply(
+        to id: UInt64, _ epoch: UInt64, on link: Link, _ answer: (Bool) -> ReadAnswer?
+    ) {
+        guard let fanOut = fanOuts[id], fanOut.write == nil, let place = fanOut.settle(on: link),
+            mayCount(fanOut, epoch, from: link)
+        else { return }
+        if let began = fanOut.began { link.tail.note(now - began) }
+        guard let answer = answer(fanOut.wantsValue(of: place)) else {
+            return fallBack(fanOut, learning: epoch, from: link)
         }
         observe(answer.version.clock.rawValue)
-        guard let step = ask.fanOut.read?.receive(answer, from: ask.owner) else { return }
-        proceed(ask.fanOut, step)
+        // An owner that recovers may show what was deleted and purged, and the others' answers in
+        // a batch do not say so (T4).
+        if answer.isRecovering, answer.isRecord, fanOut.read?.level == .one {
+            return fallBack(fanOut)
+        }
+        guard let owner = fanOut.read?.owners[place],
+            let step = fanOut.read?.receive(answer, from: owner)
+        else { return }
+        proceed(fanOut, step)
     }
 
-    /// The question that a frame answers. Nil when nobody waits for it any more, or when the owner
-    /// knows a newer topology: the acks must form a quorum there (P4).
-    private func answered(_ header: FrameHeader, on link: Link) -> OwnerAsk? {
-        guard let ask = link.asks.removeValue(forKey: header.requestID) else {
-            hint(epoch: header.epoch, at: link.address)
-            return nil
-        }
-        ask.fanOut.open.removeAll { $0.id == header.requestID }
-        if ask.fanOut.isAnswered {
-            hint(epoch: header.epoch, at: link.address)
-            return ask
-        }
+    /// False when an answer must not count; then the call has gone to a coordinating owner. That is
+    /// so when the owner knows a newer topology: the acks must form a quorum there (P4).
+    private func mayCount(_ fanOut: FanOut, _ epoch: UInt64, from link: Link) -> Bool {
         // Late, because this process was stopped: what an owner acknowledged before may be lost by
         // now, and it takes no operation for open that long (docs/decisions/0010).
-        guard now <= ask.fanOut.due + Self.ownerPatience else {
-            fallBack(ask.fanOut)
-            return nil
+        guard now <= fanOut.due || now <= fanOut.due + configuration.ownerPatience else {
+            fallBack(fanOut)
+            return false
         }
-        guard header.epoch > topology?.epoch ?? 0 else { return ask }
-        fallBack(ask.fanOut, learning: header.epoch, from: link)
-        return nil
+        guard epoch > topology?.epoch ?? 0 else { return true }
+        fallBack(fanOut, learning: epoch, from: link)
+        return false
     }
 
-    /// The connection is gone: this question gets no answer.
-    func lost(_ ask: OwnerAsk, wasTransmitted: Bool) {
-        if ask.fanOut.isAnswered { return learn(.lost, ask) }
-        if ask.fanOut.write != nil { return receive(wasTransmitted ? .lost : .unreachable, ask) }
-        guard let step = ask.fanOut.read?.receive(.unreachable, from: ask.owner) else { return }
-        proceed(ask.fanOut, step)
+    /// The connection is gone: the owner at this place gives no answer.
+    func lost(_ fanOut: FanOut, at place: Int, wasTransmitted: Bool) {
+        guard let owner = fanOut.read?.owners[place] else {
+            return count(wasTransmitted ? .lost : .unreachable, of: fanOut, at: place)
+        }
+        if let step = fanOut.read?.receive(.unreachable, from: owner) { proceed(fanOut, step) }
     }
 
-    private func receive(_ reply: WriteCoordinator.Reply, _ ask: OwnerAsk) {
-        let fanOut = ask.fanOut
-        guard let version = fanOut.write?.version,
-            let step = fanOut.write?.receive(reply, from: ask.owner, attempt: version)
+    private func count(_ reply: WriteCoordinator.Reply, of fanOut: FanOut, at place: Int) {
+        guard let version = fanOut.write?.version, let owner = fanOut.write?.owners[place],
+            let step = fanOut.write?.receive(reply, from: owner, attempt: version)
         else { return }
         switch step {
-        case .wait: break
         case .finish(.written(let version, let acks)):
             let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.links.count)
             fanOut.isAnswered = true
-            finish(fanOut.call, .init(result: .success(.written(receipt))))
-            return
-        case .restamp:
-            fanOut.isLost = true
-            fanOut.mayWriteAnew = true
-        case .finish, .store: fanOut.isLost = true
+            return finish(fanOut.call, .init(result: .success(.written(receipt))))
+        case .restamp: fanOut.mayWriteAnew = true
+        case .wait, .finish, .store: break
         }
-        if fanOut.isLost, fanOut.open.isEmpty { fallBack(fanOut) }
+        // The remaining answers still tell whether a write that has failed may have landed.
+        guard !fanOut.awaitsAnswers else { return }
+        // A tally may wait even now, for owners that recover or have promised the key to an
+        // operation. Asking them again is a node's work.
+        if fanOut.isAnswered { tellMissed(fanOut) } else { fallBack(fanOut) }
     }
 
     private func proceed(_ fanOut: FanOut, _ step: ReadCoordinator.Step) {
@@ -108,24 +141,22 @@ extension Engine {
 
     /// Asks owners that were not asked yet. An owner that was has a newer version than the one that
     /// sent its value: what follows is a repair, and that is a node's.
-    private func ask(_ asks: [ReadCoordinator.Ask], of fanOut: FanOut) {
+    func ask(_ asks: [ReadCoordinator.Ask], of fanOut: FanOut) {
         for ask in asks {
-            guard let index = fanOut.links.firstIndex(where: { $0.member == ask.owner }),
-                index >= fanOut.asked, fanOut.links[index].state == .ready
+            guard fanOut.asked < fanOut.links.count, fanOut.links[fanOut.asked].node == ask.owner
             else { return fallBack(fanOut) }
-            send(ask, of: fanOut, topology?.epoch ?? 0)
+            sendRead(of: fanOut, wantsValue: ask.wantsValue)
         }
     }
 
     /// Some owners were silent for too long. A read asks one more of them first.
     func lostPatience(with fanOut: FanOut) {
-        for (_, link) in fanOut.open { link.isSilent = true }
-        fanOut.due = now + Self.ownerPatience
+        fanOut.noteSilence()
+        fanOut.due = now + configuration.ownerPatience
         fanOut.began = nil
-        guard let hedge = fanOut.read?.hedge(), fanOut.link(to: hedge.owner)?.state == .ready
-        else { return fallBack(fanOut) }
-        send(hedge, of: fanOut, topology?.epoch ?? 0)
-        wake(at: fanOut.due)
+        guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
+        ask([hedge], of: fanOut)
+        wake(at: min(fanOut.call.deadline, fanOut.due))
     }
 
     /// Once more through an owner that coordinates. A write that some read may have found already

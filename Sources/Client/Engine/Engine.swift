@@ -51,7 +51,9 @@ final class Engine: @unchecked Sendable {
 
     @safe @exclusivity(unchecked) var topology: Topology?
     /// For each member of the topology the link that leads to it.
-    @safe @exclusivity(unchecked) var memberLinks: [Link] = []
+    @safe @exclusivity(unchecked) var memberLinks: [Link] = [] {
+        didSet { ownerGroups = OwnerGroups() }
+    }
     /// The one call for a topology that is under way.
     var refresh: Call?
     /// Hints of a newer topology are ignored before this time.
@@ -62,9 +64,14 @@ final class Engine: @unchecked Sendable {
     private var heard: (time: WallTime, at: Instant)?
     /// Until then nodes stamp our writes.
     var stampsAgain = Instant.start
-    /// Reads by the time when their answers are late, and how many of them may ask more (R3).
-    var hedges = Deadlines<FanOut>(startingAt: SystemClock.instant(), tick: .milliseconds(1))
-    var hedgeBudget = HedgeBudget()
+    @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
+    @safe @exclusivity(unchecked) var ownerGroups = OwnerGroups()
+    /// Counts the turns that brought calls.
+    @safe @exclusivity(unchecked) private(set) var turns = 0
+    /// No read is late before this time (R3).
+    @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
+    /// How many late reads may ask one more owner.
+    @safe @exclusivity(unchecked) var hedgeBudget = HedgeBudget()
     /// Calls that wait for the refresh.
     var parked: [Call] = []
 
@@ -107,7 +114,7 @@ final class Engine: @unchecked Sendable {
     }
 
     private func turn() throws(SocketError) {
-        let due = min(nextSweep, hedges.next ?? .distantFuture)
+        let due = min(nextSweep, nextHedge)
         let timeout: Duration? = due == .distantFuture ? nil : due - now
         let count = try poller.wait(timeout: timeout)
         now = SystemClock.instant()
@@ -116,7 +123,7 @@ final class Engine: @unchecked Sendable {
             if readiness.token == Self.wakeupToken { takeMail() } else { handle(readiness) }
         }
         if nextSweep <= now { sweep() }
-        for fanOut in hedges.take(until: now) { hedge(fanOut) }
+        if nextHedge <= now { hedgeLateReads() }
         // Flushing may lose a connection, whose calls go elsewhere.
         repeat {
             placeBacklog()
@@ -137,6 +144,7 @@ final class Engine: @unchecked Sendable {
         for resolution in found { resolved(resolution) }
         submissions.drain(into: &mail)
         backlog += mail
+        if !mail.isEmpty { turns += 1 }
         mail.removeAll(keepingCapacity: true)
         // Before the cancellations, so that what was posted first is known first.
         placeBacklog()
@@ -171,10 +179,7 @@ final class Engine: @unchecked Sendable {
     }
 
     private func sweepFanOuts() {
-        for ask in Array(links.values).flatMap({ Array($0.asks.values) }) {
-            let fanOut = ask.fanOut
-            // One with several questions open is seen several times.
-            guard !fanOut.open.isEmpty else { continue }
+        for fanOut in fanOuts.all {
             if fanOut.isAnswered {
                 if fanOut.due <= now { tellMissed(fanOut) } else { wake(at: fanOut.due) }
             } else if fanOut.call.deadline <= now {
@@ -194,21 +199,23 @@ final class Engine: @unchecked Sendable {
         var posted: [Call] = []
         submissions.drain(into: &posted)
         for call in posted + backlog + parked { finish(call, failure) }
-        for ask in Array(links.values).flatMap({ Array($0.asks.values) })
-        where ask.fanOut.isAnswered {
-            tellMissed(ask.fanOut)
+        for fanOut in fanOuts.all {
+            if fanOut.isAnswered {
+                tellMissed(fanOut)
+            } else {
+                finish(fanOut.call, fanOut.call.isRead ? failure : failure.indefinite)
+            }
         }
         flushAll()
         for link in Array(links.values) {
             for call in link.queue { finish(call, failure) }
-            for call in link.asks.values.map(\.fanOut.call) {
-                finish(call, call.isRead ? failure : failure.indefinite)
-            }
             for call in link.inFlight.values {
                 finish(call, call.isRead ? failure : failure.indefinite)
             }
             close(link)
         }
+        // Calls of a connection that broke in the last flush.
+        for call in backlog { finish(call, failure) }
         links = [:]
         resumeCompleted()
     }

@@ -36,12 +36,22 @@ final class Link {
     /// Calls that go out as soon as the link is ready.
     @safe @exclusivity(unchecked) var queue: [Call] = []
     @safe @exclusivity(unchecked) var inFlight: [UInt64: Call] = [:]
-    /// Frames of operations that the client coordinates by itself.
-    @safe @exclusivity(unchecked) var asks: [UInt64: OwnerAsk] = [:]
+    /// Open questions of operations that the client coordinates by itself.
+    @safe @exclusivity(unchecked) var asks = 0
+    /// Such questions of this turn, until they go into the output.
+    @safe @exclusivity(unchecked) var writes = ClientBatch(.writes)
+    @safe @exclusivity(unchecked) var reads = ClientBatch(.reads)
+    @safe @exclusivity(unchecked) var gets = ClientBatch(.gets)
+    /// The node takes many questions in one frame, and its answers fit `maxFrame`.
+    @safe @exclusivity(unchecked) var takesBatches = false
+    /// What the node's welcome said: see `Welcome.keepsAllInMemory`.
+    @safe @exclusivity(unchecked) var keepsAllInMemory = false
+    /// No byte has left of the fan-outs from this id on.
+    var firstUnsent: UInt64 = 0
     /// The node left a client-coordinated request unanswered too long and has sent nothing since.
     @safe @exclusivity(unchecked) var isSilent = false
     /// What answers to such frames seldom take longer than (R3).
-    var tail = TailLatency()
+    @safe @exclusivity(unchecked) var tail = TailLatency()
     /// Greps whose caller is gone: when their first batch comes, the stream is cancelled.
     var orphans: Set<UInt64> = []
     /// Calls that timed out since the peer last sent anything.
@@ -49,7 +59,7 @@ final class Link {
 
     init(_ address: Address) { self.address = address }
 
-    var load: Int { queue.count + inFlight.count + asks.count }
+    var load: Int { queue.count + inFlight.count + asks }
 
     /// May be used or dialled at `time`, as opposed to being in a pause after a failure.
     func isPromising(at time: Instant) -> Bool { state != .idle || retryAt <= time }

@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 import GrepvineGossip
+import GrepvineStorage
 package import GrepvineTransport
 
 /// Who may talk to this node: peers and clients of its own cluster (P5).
@@ -30,12 +31,13 @@ extension Ground {
         let version =
             ProtocolVersion.common(spoken(to: hello), hello.protocols)
             ?? ProtocolVersion.supported.upperBound
-        return .success(
-            Welcome(
-                protocolVersion: version, cluster: configuration.cluster,
-                clusterID: topology?.clusterID, node: id,
-                name: configuration.name,
-                epoch: topology?.epoch ?? 0))
+        var welcome = Welcome(
+            protocolVersion: version, cluster: configuration.cluster,
+            clusterID: topology?.clusterID, node: id, name: configuration.name,
+            epoch: topology?.epoch ?? 0)
+        welcome.keepsAllInMemory =
+            limits.memory == nil || limits.eviction == .noeviction && store.keeper == nil
+        return .success(welcome)
     }
 
     /// Whoever calls wants answers, and those go over this node's own connection.

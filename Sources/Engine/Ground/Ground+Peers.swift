@@ -22,8 +22,7 @@ extension Ground {
                 Message.kind, request, message.encoded(), to: node, deadline: deadline,
                 isDated: isDated)
         }
-        var header = header(of: Message.kind)
-        header.requestID = request
+        let header = header(of: Message.kind, request: request)
         events.append(.message(message, Envelope(header: header, sender: id, deadline: deadline)))
         return true
     }
@@ -97,9 +96,10 @@ extension Ground {
             .map(\.2)
     }
 
-    func header(of kind: PeerKind) -> FrameHeader {
+    /// - Parameter stamp: the clock that the frame tells; the latest stamp for nil.
+    func header(of kind: PeerKind, request: UInt64 = 0, stamp: HybridClock? = nil) -> FrameHeader {
         FrameHeader(
-            kind: kind.rawValue, requestID: 0, epoch: topology?.epoch ?? 0,
-            clock: clock.latest.rawValue)
+            kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
+            clock: (stamp ?? clock.latest).rawValue)
     }
 }

@@ -20,15 +20,7 @@ extension Ground {
             record, store.hash(of: record), expected: message.expected, ballot: message.ballot)
     }
 
-    /// The body of the answer to a replica read, whoever coordinates it, and what it says; nil for
-    /// what is no such read.
-    mutating func replicaRead(
-        _ body: UnsafeRawBufferPointer
-    ) -> (body: [UInt8], answer: ReadAnswer?)? {
-        guard let (wantsValue, key) = ReadMessage.decode(body) else { return nil }
-        return replicaRead(key, wantsValue: wantsValue)
-    }
-
+    /// The body of the answer to a replica read, whoever coordinates it, and what it says.
     mutating func replicaRead(
         _ key: UnsafeRawBufferPointer, wantsValue: Bool
     ) -> (body: [UInt8], answer: ReadAnswer?) {

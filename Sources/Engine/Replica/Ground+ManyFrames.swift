@@ -7,31 +7,26 @@ extension Ground {
     /// Writes that another node coordinates. Those that are simply taken are answered together.
     mutating func onWrites(_ body: UnsafeRawBufferPointer, from peer: NodeID) -> Bool {
         guard let place = peers.position(of: peer) else { return true }
+        let outbox = peers.all[place].outbox
         var batch = spareBatch.take()
         defer { spareBatch = batch }
-        var offset = 0
-        while offset + 8 < body.count {
-            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
-            guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
-            let key = RecordStore.Prefetch(store.hash(of: record), for: .write)
-            batch.append(body.word(at: offset), key, bytes: rest)
-            offset += 8 + record.size
-        }
-        guard offset == body.count else { return false }
+        guard batch.append(records: body, for: store) else { return false }
         for index in batch.indices {
             let (id, hash, bytes) = batch.item(index, in: store)
-            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
-            let answer =
-                clock.observe(record.clock, at: now.wall)
-                ? merge(record, hash, expected: nil, ballot: nil)
-                : .refused(.clockSkew)
+            let answer = mergeForeign(RecordView(start: bytes.baseAddress.unsafelyUnwrapped), hash)
             if case .accepted = answer {
-                peers.all[place].outbox.add(header(of: .written), .written, id)
+                outbox.add(header(of: .written), .written, id)
             } else {
                 _ = send(WriteReplyMessage(answer), id, to: peer)
             }
         }
         return true
+    }
+
+    /// Merges a record that another node or a client has stamped.
+    mutating func mergeForeign(_ record: RecordView, _ hash: KeyHash) -> WriteCoordinator.Reply {
+        guard clock.observe(record.clock, at: now.wall) else { return .refused(.clockSkew) }
+        return merge(record, hash, expected: nil, ballot: nil)
     }
 
     /// Questions of another node for versions, or for values. Those that are answered with one go
@@ -40,45 +35,50 @@ extension Ground {
         _ body: UnsafeRawBufferPointer, wantingValues: Bool = false, from peer: NodeID
     ) -> Bool {
         guard let place = peers.position(of: peer) else { return true }
+        let outbox = peers.all[place].outbox
         var batch = spareBatch.take()
         defer { spareBatch = batch }
-        var offset = 0
-        while offset + 10 < body.count {
-            let length = body.loadUnaligned(fromByteOffset: offset + 8, as: UInt16.self)
-            let count = Int(UInt16(littleEndian: length))
-            let end = offset + 10 + count
-            guard count > 0, end <= body.count else { return false }
-            let key = UnsafeRawBufferPointer(rebasing: body[(offset + 10)..<end])
-            let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
-            let wanted = RecordStore.Prefetch(hash, for: wantingValues ? .value : .version)
-            batch.append(body.word(at: offset), wanted, bytes: key)
-            offset = end
+        guard batch.append(keys: body, wantingValues: wantingValues, for: store) else {
+            return false
         }
-        guard offset == body.count else { return false }
         for index in batch.indices {
             let (id, hash, key) = batch.item(index, in: store)
-            guard isOwner(of: hash.partition) else {
-                _ = send(ReadReplyMessage(nil), id, to: peer)
-                continue
-            }
-            let record = wantingValues ? load(key, hash) : store.read(key, hash)
-            let answer = answer(key, record, hash.partition)
-            let isShort = record?.valueLength ?? 0 <= Reads.longestOrdinary
-            guard answer.isOrdinary, isShort || !wantingValues else {
-                _ = send(ReadReplyMessage(answer), id, to: peer)
-                continue
-            }
-            if wantingValues, answer.state == .value, let record {
-                peers.all[place].outbox.add(header(of: .values), .values, id, record.encoded)
-                continue
-            }
-            let version = (
-                answer.version.clock.rawValue.littleEndian, answer.version.origin.littleEndian
-            )
-            withUnsafeBytes(of: version) {
-                peers.all[place].outbox.add(header(of: .versions), .versions, id, $0)
-            }
+            let state = answerInBatch(
+                id, key, hash, wantsValue: wantingValues, stamp: clock.latest, to: outbox)
+            guard state == nil else { continue }
+            let answer = isOwner(of: hash.partition) ? answer(key, hash.partition) : nil
+            _ = send(ReadReplyMessage(answer), id, to: peer)
         }
         return true
+    }
+
+    /// Adds the version or the record of a key to a frame with many, and returns its state.
+    /// Nil, and nothing is added, when the answer needs a `readReply` of its own.
+    @inline(__always)
+    mutating func answerInBatch(
+        _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
+        stamp: HybridClock, to outbox: Outbox
+    ) -> ReadAnswer.State? {
+        guard isOwner(of: hash.partition) else { return nil }
+        // A long value is not worth reading from the disk for nothing.
+        if wantsValue, store.hasColdValues,
+            store.find(key, hash)?.valueLength ?? 0 > Reads.longestOrdinary
+        {
+            return nil
+        }
+        let record = wantsValue ? load(key, hash) : store.read(key, hash)
+        let answer = answer(key, record, hash.partition)
+        guard answer.isOrdinary else { return nil }
+        if wantsValue, answer.state == .value, let record {
+            guard record.valueLength <= Reads.longestOrdinary else { return nil }
+            outbox.add(header(of: .values, stamp: stamp), .values, id, record.encoded)
+        } else {
+            let version = answer.version
+            withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
+            {
+                outbox.add(header(of: .versions, stamp: stamp), .versions, id, $0)
+            }
+        }
+        return answer.state
     }
 }

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import GrepvineTransport
 
 /// The reads or writes of one frame, gathered so that their records are fetched from memory
 /// together. One batch is used again and again, so that no frame allocates.
@@ -16,6 +17,37 @@ struct FrameBatch {
     ) {
         items.append((id, bytes))
         keys.append(key)
+    }
+
+    /// Appends the records of a `writes` frame. False for other bytes, or too many items.
+    mutating func append(
+        records body: UnsafeRawBufferPointer, most: Int = .max, for store: borrowing RecordStore
+    )
+        -> Bool
+    {
+        var offset = 0
+        while offset + 8 < body.count, items.count < most {
+            let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
+            guard let record = RecordView.validated(rest, checkingCRC: false) else { return false }
+            let key = RecordStore.Prefetch(store.hash(of: record), for: .write)
+            append(body.word(at: offset), key, bytes: rest)
+            offset += 8 + record.size
+        }
+        return offset == body.count
+    }
+
+    /// Appends the keys of a `reads` or `gets` frame. False for other bytes, or too many items.
+    mutating func append(
+        keys body: UnsafeRawBufferPointer, wantingValues: Bool, most: Int = .max,
+        for store: borrowing RecordStore
+    ) -> Bool {
+        var reader = BatchReader(body)
+        while items.count < most, let (id, key) = reader.nextKey() {
+            let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            append(
+                id, RecordStore.Prefetch(hash, for: wantingValues ? .value : .version), bytes: key)
+        }
+        return reader.isAtEnd
     }
 
     /// An item whose record is on its way from memory. Ask for them in their order.

@@ -32,7 +32,8 @@ extension ReadMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        guard let reply = node.ground.replicaRead(body) else { return false }
+        guard let (wantsValue, key) = decode(body) else { return false }
+        let reply = node.ground.replicaRead(key, wantsValue: wantsValue)
         _ = node.ground.send(.readReply, envelope.request, reply.body, to: envelope.sender)
         return true
     }

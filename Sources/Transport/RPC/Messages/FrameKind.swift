@@ -1,4 +1,4 @@
-/// What the body of a frame is. The kinds from 32 to 95 belong to the node, except for the four of
+/// What the body of a frame is. The kinds from 32 to 95 belong to the node, except for those of
 /// the data path, which clients speak too; every raw kind passes through the framing unchanged.
 package struct FrameKind: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt8
@@ -22,6 +22,15 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     /// What one owner knows of a key.
     package static let read = FrameKind(rawValue: 34)
     package static let readReply = FrameKind(rawValue: 35)
+    /// Many writes, and the ids of those that the owner has accepted: see `ClientBatch`.
+    package static let writes = FrameKind(rawValue: 78)
+    package static let written = FrameKind(rawValue: 79)
+    /// Many keys, and their versions.
+    package static let reads = FrameKind(rawValue: 80)
+    package static let versions = FrameKind(rawValue: 81)
+    /// Many keys, and their records.
+    package static let gets = FrameKind(rawValue: 84)
+    package static let values = FrameKind(rawValue: 85)
 
     package static let betweenNodes: ClosedRange<UInt8> = 32...95
 }

@@ -36,23 +36,30 @@ extension Hello {
 extension Welcome {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
-        writer.writeArray(count: 6)
+        let tellsOfMemory = protocolVersion >= ProtocolVersion.batchesOfClients
+        writer.writeArray(count: tellsOfMemory ? 7 : 6)
         writer.write(UInt64(protocolVersion))
         writer.write(cluster)
         writer.write(clusterID)
         writer.write(node)
         writer.write(name)
         writer.write(epoch)
+        if tellsOfMemory { writer.write(keepsAllInMemory) }
         return writer.bytes
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
-            try reader.enterArray(6)
-            return Welcome(
+            let count = try reader.readArrayCount()
+            guard count == 6 || count == 7 else { throw .invalid("a welcome of 6 or 7 fields") }
+            var welcome = Welcome(
                 protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
                 clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
                 name: try reader.readString(), epoch: try reader.readUInt())
+            guard (count == 7) == (welcome.protocolVersion >= ProtocolVersion.batchesOfClients)
+            else { throw .invalid("a welcome with the fields of its version") }
+            if count == 7 { welcome.keepsAllInMemory = try reader.readBool() }
+            return welcome
         }
     }
 }

@@ -3,13 +3,16 @@ package import GrepvineDistCore
 /// The versions of the protocol that this build speaks.
 package enum ProtocolVersion {
     /// Versions 1 and 2 had a longer record header and are not spoken any more.
-    package static let supported: ClosedRange<UInt16> = 3...5
+    package static let supported: ClosedRange<UInt16> = 3...6
     /// From this one on, owners send the values of many keys in one frame, and know of which
     /// partitions they may have missed writes.
     package static let sendsValues: UInt16 = 4
     /// From this one on, the clock in the header of an operation that is handed on is no earlier
     /// than the moment at which that was done.
     package static let datesOperations: UInt16 = 5
+    /// From this one on, a client may put many reads or writes into one frame, and a welcome says
+    /// whether the node keeps all values in memory.
+    package static let batchesOfClients: UInt16 = 6
 
     /// The highest version that both sides speak; nil when there is none.
     package static func common(
@@ -73,6 +76,9 @@ package struct Welcome: Hashable, Sendable {
     package var name: String
     /// The epoch of the topology that the node holds, 0 when it has none.
     package var epoch: UInt64
+    /// The node neither evicts values nor leaves them to its disk, so it does not matter to it
+    /// which owner a key is read from. False before protocol version 6.
+    package var keepsAllInMemory = false
 
     package init(
         protocolVersion: UInt16, cluster: String, clusterID: NodeID?, node: NodeID, name: String,

@@ -1,0 +1,341 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineScan
+
+/// One kind of message between nodes: samples as the wire has them, and what a decoder makes of
+/// any bytes, encoded again.
+struct MessageKind: CustomTestStringConvertible, Sendable {
+    let name: String
+    let samples: [[UInt8]]
+    let recode: @Sendable (UnsafeRawBufferPointer) -> [UInt8]?
+
+    var testDescription: String { name }
+
+    private static let version = Version(clock: HybridClock(rawValue: 77 << 16), origin: 5)
+    private static let record = Record(
+        key: Key("a key"), version: version, expiry: WallTime(milliseconds: 9),
+        contentType: .text, value: Array("some value".utf8))
+    private static let partitions = PartitionSet([0, 63, 64, 1023].map { Partition(number: $0) })
+    private static let digest = PartitionDigest(count: 3, low: .max, high: 1)
+
+    private static let mark = FenceMark(fence: version.clock, stable: HybridClock(rawValue: 5))
+    private static let noMarks = MarkList([], in: FenceTable())
+    private static let marks: MarkList = {
+        var table = FenceTable()
+        for partition in partitions.elements { table.raise(partition, to: version.clock) }
+        table.begin(Partition(number: 64), above: HybridClock(rawValue: 7))
+        return MarkList(partitions.elements + [Partition(number: 5)], in: table)
+    }()
+
+    static let all =
+        [write, writeReply, read, readReply, missed] + sync + repair + fencing + grep + keys
+        + operations
+
+    private static let write = MessageKind(
+        name: "write",
+        samples: [
+            WriteMessage().encoded(with: record.encoded()),
+            WriteMessage(expected: version).encoded(with: record.encoded()),
+            WriteMessage(ballot: version).encoded(with: record.encoded(), answers: [1, 2, 3]),
+        ]
+    ) { bytes in
+        WriteMessage.decode(bytes).flatMap { message, record in
+            RecordView.validated(record, checkingCRC: false).map { view in
+                message.encoded(
+                    with: Array(view.encoded), answers: Array(WriteMessage.answers(in: bytes)))
+            }
+        }
+    }
+
+    private static let operations = [
+        MessageKind(
+            name: "reclaim",
+            samples: [nil, version].map {
+                ReclaimMessage(number: 7, stamp: version.clock, version: $0, key: record.key)
+                    .encoded()
+            }
+        ) { ReclaimMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "reclaimReply",
+            samples: [
+                .refused, .unknown, .taken(version, response: []),
+                .taken(version, response: [1, 2, 3]),
+            ].map { (reply: ReclaimReply) in reply.encoded() }
+        ) { ReclaimReply(decoding: $0)?.encoded() },
+    ]
+
+    private static let writeReply = MessageKind(
+        name: "writeReply",
+        samples: [
+            .accepted, .superseded(version), .fenced(version.clock, isNew: true),
+            .notOwner(epoch: 9),
+            .overloaded, .refused(.badRequest),
+        ].map { WriteReplyMessage($0).encoded() }
+    ) { WriteReplyMessage(decoding: $0)?.encoded() }
+
+    private static let read = MessageKind(
+        name: "read",
+        samples: [true, false].map { ReadMessage.encoded(wantsValue: $0, key: record.key.bytes) }
+    ) { bytes in
+        ReadMessage.decode(bytes).map {
+            ReadMessage.encoded(wantsValue: $0.wantsValue, key: Array($0.key))
+        }
+    }
+
+    private static let missed = MessageKind(
+        name: "missed",
+        samples: [
+            MissedMessage(owner: NodeID(high: 1, low: 2), version: version, key: record.key)
+                .encoded()
+        ]
+    ) { MissedMessage(decoding: $0)?.encoded() }
+
+    private static let readReply = MessageKind(
+        name: "readReply",
+        samples: [
+            nil, .absent(), .absent(settled: version.clock, isRecovering: true),
+            ReadAnswer(version: version, state: .tombstone),
+            .evicted(upTo: HybridClock(rawValue: 5)),
+            ReadAnswer(record, at: WallTime(milliseconds: 1)),
+            ReadAnswer(record, at: WallTime(milliseconds: 10), isRecovering: true),
+        ].map { ReadReplyMessage($0).encoded() }
+    ) { ReadReplyMessage(decoding: $0)?.encoded() }
+
+    private static func notices(_ keys: [Key]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        for key in keys {
+            key.bytes.withUnsafeBytes { EvictionNotice.append($0, version, to: &bytes) }
+        }
+        return bytes
+    }
+
+    private static let repair = [
+        MessageKind(
+            name: "sketch",
+            samples: [
+                SketchMessage.more(7).encoded(),
+                SketchMessage.open(
+                    .init(
+                        partitions: partitions.elements, salt: 3,
+                        limit: HybridClock(rawValue: 99), entries: 12, digest: digest,
+                        expected: 8)
+                ).encoded(),
+            ]
+        ) { SketchMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "sketchReply",
+            samples: [
+                .equal, .list([]), .list([1, .max]), .busy, .gone,
+                .symbols(
+                    [
+                        CodedSymbol(sum: 1, check: 2, count: -3),
+                        CodedSymbol(sum: .max, check: 0, count: 1 << 40),
+                    ], first: 9, entries: 400),
+            ].map { (message: SketchReplyMessage) in message.encoded() }
+        ) { SketchReplyMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "fetch",
+            samples: [
+                .first([5, .max], marks), .first([], noMarks), .next, .done, .ended(.noRoom),
+            ].map { (message: FetchMessage) in message.encoded() }
+        ) { FetchMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "fetchReply",
+            samples: [.page, .last, .gone].map { (status: FetchReplyMessage.Status) in
+                FetchReplyMessage(status, status == .gone ? noMarks : marks)
+                    .encoded(with: status == .gone ? [] : record.encoded())
+            }
+        ) { bytes in
+            FetchReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
+        },
+        MessageKind(
+            name: "offer", samples: [OfferMessage([1, 2, .max]).encoded()]
+        ) { OfferMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "behind",
+            samples: [BehindMessage(NodeID(high: 1, low: 2), partitions).encoded()]
+        ) { BehindMessage(decoding: $0)?.encoded() },
+    ]
+
+    private static let fencing = [
+        MessageKind(
+            name: "watermarkReply",
+            samples: [0, 77, .max].map {
+                WatermarkReplyMessage(HybridClock(rawValue: $0)).encoded()
+            }
+        ) { WatermarkReplyMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "prepare",
+            samples: [PrepareMessage(partitions.elements[3], version.clock).encoded()]
+        ) { PrepareMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "prepared",
+            samples: [PreparedMessage(nil).encoded(), PreparedMessage(digest).encoded()]
+        ) { PreparedMessage(decoding: $0)?.encoded() },
+    ]
+
+    private static let sync = [
+        MessageKind(
+            name: "compare",
+            samples: [
+                CompareMessage(salt: 5, .root(.max)).encoded(),
+                CompareMessage(
+                    salt: .max,
+                    .leaves(partitions.elements.map { .init(partition: $0, hash: 9) })
+                ).encoded(),
+            ]
+        ) { CompareMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "compareReply",
+            samples: [
+                CompareReplyMessage.equal.encoded(),
+                CompareReplyMessage.branches((0..<32).map { $0 << 40 }).encoded(),
+                CompareReplyMessage.differing(partitions.elements).encoded(),
+            ]
+        ) { CompareReplyMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "pull",
+            samples: [
+                PullMessage(
+                    partition: Partition(number: 1023), cursor: 1 << 60, digest: digest,
+                    mark: mark
+                ).encoded()
+            ]
+        ) { PullMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "pullReply",
+            samples: [
+                PullReplyMessage(.equal, mark: mark).encoded(),
+                PullReplyMessage(.notOwner, isRecovering: true, mark: .none).encoded(),
+                PullReplyMessage(.page, next: 7, mark: mark).encoded(with: record.encoded()),
+                PullReplyMessage(
+                    .page, mark: mark,
+                    evictions: EvictionList(
+                        floor: mark.fence, entries: [(name: 7, clock: mark.stable)])
+                ).encoded(with: record.encoded()),
+            ]
+        ) { bytes in
+            PullReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
+        },
+        MessageKind(
+            name: "letGo",
+            samples: [notices(["k"]), notices([Key([0]), "key-2", Key([7, 7, 7])])]
+        ) { bytes in
+            var rest = bytes
+            var again: [UInt8] = []
+            while !rest.isEmpty {
+                guard let (key, version, size) = EvictionNotice.first(of: rest) else { return nil }
+                EvictionNotice.append(key, version, to: &again)
+                rest = UnsafeRawBufferPointer(rebasing: rest[size...])
+            }
+            return again
+        },
+    ]
+
+    private static let seeing: GrepQuery = {
+        var query = GrepQuery("x")
+        query.atLeast = [.init(record.key, version), .init(Key([0, 255]), .zero)]
+        return query
+    }()
+
+    private static let insisting = {
+        var message = GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("x"))
+        message.takesGaps = true
+        return message
+    }()
+
+    private static let grep = [
+        MessageKind(
+            name: "grepOpen",
+            samples: [
+                GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("a.*b")),
+                GrepOpenMessage(
+                    partitions: partitions, after: record.key, query: GrepQuery("x|y")),
+                GrepOpenMessage(
+                    partitions: partitions, after: nil,
+                    position: GrepPosition(key: record.key, line: 9, matchingLines: .max),
+                    query: GrepQuery("x|y")),
+                GrepOpenMessage(partitions: partitions, after: nil, query: seeing),
+                insisting,
+            ].map { $0.encoded() }
+        ) { GrepOpenMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "grepBatch",
+            samples: [
+                GrepBatchMessage(.overloaded).encoded(),
+                GrepBatchMessage(
+                    number: 3, .goesOn,
+                    refusals: GrepRefusals(
+                        foreign: partitions, behind: PartitionSet([Partition(number: 9)]),
+                        lacking: [record.key, Key([0]), "k"]),
+                    work: SearchWork(numbers: [1, 2, 3, 4, 5, 6, 0, .max]),
+                    hits: [
+                        DocumentHit(
+                            key: record.key, version: version, matchingLines: 1,
+                            lines: [
+                                DocumentHit.Line(
+                                    number: 1, offset: 0, text: Array("a line".utf8),
+                                    isMatch: true, matches: [0..<1])
+                            ])
+                    ]
+                ).encoded(),
+            ]
+        ) { GrepBatchMessage(decoding: $0)?.encoded() },
+    ]
+
+    private static let keys = [
+        MessageKind(
+            name: "keys",
+            samples: [
+                KeysMessage(.count(partitions)).encoded(),
+                KeysMessage(.page(cursor: 1 << 54, limit: 10), takesGaps: true).encoded(),
+            ]
+        ) { KeysMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "keysPage",
+            samples: [
+                KeysPage().encoded(),
+                {
+                    var page = KeysPage()
+                    (page.count, page.cursor) = (2, 3)
+                    page.keys = [Key("a"), record.key]
+                    return page.encoded()
+                }(),
+            ]
+        ) { KeysPage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "subscribers",
+            samples: [
+                SubscribersMessage(.channels([[1], [2, 3]])).encoded(),
+                SubscribersMessage(.matching(nil)).encoded(),
+                SubscribersMessage(.matching([42])).encoded(),
+                SubscribersMessage(.patterns).encoded(),
+            ]
+        ) { SubscribersMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "subscribersReply",
+            samples: [SubscribersReply([[1]: 2, [3, 4]: 5]).encoded()]
+        ) { SubscribersReply(decoding: $0)?.encoded() },
+        MessageKind(name: "values", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()]) {
+            bytes in
+            var (reader, again) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
+            while let (id, record) = reader.nextRecord() {
+                again.write(id)
+                again.write(raw: record.encoded())
+            }
+            return reader.isAtEnd ? again.bytes : nil
+        },
+        MessageKind(name: "gets", samples: [[9, 0, 0, 0, 0, 0, 0, 0, 2, 0, 65, 66]]) { bytes in
+            var (reader, again) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
+            while let (id, key) = reader.nextKey() {
+                again.write(id)
+                again.write(medium: Array(key))
+            }
+            return reader.isAtEnd ? again.bytes : nil
+        },
+    ]
+}
