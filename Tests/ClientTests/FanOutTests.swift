@@ -152,9 +152,13 @@ struct FanOutTests {
     @Test("owners that keep everything in memory send the value in turns")
     func rotation() async throws {
         try await withOwners(greeting: .welcome(keepsAllInMemory: true)) { client, cluster in
-            for _ in 0..<3 { _ = try await client.get(Self.key, consistency: .all) }
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<3 * 256 {
+                    group.addTask { _ = try await client.get(Self.key, consistency: .all) }
+                }
+            }
             for node in cluster.nodes {
-                #expect(frames(node).count { $0.body == .read(Self.key, wantsValue: true) } == 1)
+                #expect(frames(node).count { $0.body == .read(Self.key, wantsValue: true) } == 256)
             }
         }
     }

@@ -69,7 +69,7 @@ extension Engine {
         if links.allSatisfy({ canTake(size, $0) && !$0.isSilent }) {
             // A preferred owner that evicts has to see what is read (E1).
             let isFree = level != .one && links.allSatisfy { $0.keepsAllInMemory }
-            return isFree ? group.order(inTurn: turns) : group.preferred
+            return isFree ? group.order(for: fanOuts.nextID) : group.preferred
         }
         let usable = links.filter { canTake(size, $0) }
         guard usable.count >= max(1, level.needed(of: links.count)) else { return nil }

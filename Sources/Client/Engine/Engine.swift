@@ -66,8 +66,6 @@ final class Engine: @unchecked Sendable {
     var stampsAgain = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
     @safe @exclusivity(unchecked) var ownerGroups = OwnerGroups()
-    /// Counts the turns that brought calls.
-    @safe @exclusivity(unchecked) private(set) var turns = 0
     /// No read is late before this time (R3).
     @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
     /// How many late reads may ask one more owner.
@@ -144,7 +142,6 @@ final class Engine: @unchecked Sendable {
         for resolution in found { resolved(resolution) }
         submissions.drain(into: &mail)
         backlog += mail
-        if !mail.isEmpty { turns += 1 }
         mail.removeAll(keepingCapacity: true)
         // Before the cancellations, so that what was posted first is known first.
         placeBacklog()

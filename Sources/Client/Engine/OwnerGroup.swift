@@ -27,9 +27,9 @@ final class OwnerGroup {
         rotations = sorted.indices.map { OwnerOrder(Array(sorted[$0...] + sorted[..<$0])) }
     }
 
-    /// An order that is the same for all partitions with these owners. The reads of one turn then
-    /// share their frames and end together, and from turn to turn the load goes round.
-    func order(inTurn turn: Int) -> OwnerOrder { rotations[turn % rotations.count] }
+    /// An order that is the same for all partitions with these owners, and for 256 fan-outs in a
+    /// row. Reads that come together then share their frames, and the load still goes round.
+    func order(for id: UInt64) -> OwnerOrder { rotations[Int(id / 256) % rotations.count] }
 }
 
 /// The owner groups of all partitions, each made when it is first needed.
