@@ -17,7 +17,7 @@ struct PastVersions: ~Copyable {
     }
 
     private static let count = 1 << 16
-    /// No place lies across two cache lines, and the table is one large page of 2 MiB.
+    /// No place lies across two cache lines, and the table fits one large page of 2 MiB.
     private static let placeBytes = 32
 
     /// Taken with the first version.

@@ -6,7 +6,7 @@ package enum RecordWriter {
     /// What a record is made of, by reference: nothing is copied until it is written.
     package struct Source {
         package let key: UnsafeRawBufferPointer
-        package var version: Version
+        package var version: Version { didSet { stored = nil } }
         package let kind: RecordKind
         package let expiry: WallTime?
         package let contentType: ContentType

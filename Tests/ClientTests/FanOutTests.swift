@@ -30,7 +30,8 @@ struct FanOutTests {
     /// says otherwise the client waits for slow owners, so that a busy machine changes nothing.
     func withOwners(
         greeting: FakeNode.Greeting = .welcome(), hedges: Bool = false,
-        patience: Duration = .seconds(50), _ body: (Client, FakeCluster) async throws -> Void
+        patience: Duration = .seconds(50), maxInFlight: Int = 1024,
+        _ body: (Client, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
@@ -41,6 +42,7 @@ struct FanOutTests {
         var configuration = ClientConfiguration(seeds: cluster.seeds)
         (configuration.hedges, configuration.ownerPatience) = (hedges, patience)
         configuration.timeout = .seconds(30)
+        configuration.maxInFlight = maxInFlight
         try await withClient(configuration) { client in
             // Dials the owners; from then on the client may coordinate.
             for owner in 0..<3 {
@@ -273,6 +275,15 @@ struct FanOutTests {
             let again = await owners[0].missed.count(2)
             #expect(again.last?.owner == owners[1].id)
             #expect(owners[1].missed.all.isEmpty && owners[2].missed.all.isEmpty)
+        }
+    }
+
+    @Test("an owner that falls behind makes no call fail as overloaded while the others have room")
+    func fullLink() async throws {
+        try await withOwners(maxInFlight: 8) { client, cluster in
+            preferred(cluster)[0].onOwnerFrame { _ in .silence }
+            for _ in 0..<12 { try await client.set(Self.key, [1], consistency: .quorum) }
+            #expect(coordinated(cluster).count == 4)
         }
     }
 

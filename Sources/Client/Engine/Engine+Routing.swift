@@ -25,24 +25,25 @@ extension Engine {
         call.tried.contains(address) ? nil : link(to: address)
     }
 
-    /// The first owner that is ready, one that is not silent if there is one. Owners before it are
-    /// dialled on the way, so that the next call finds them; when none is ready, the first that may
-    /// become so.
+    /// The first owner that is ready, one that is neither silent nor full if there is one. Owners
+    /// before it are dialled on the way, so that the next call finds them; when none is ready, the
+    /// first that may become so.
     private func owner(of partition: Partition, for call: Call) -> Link? {
         guard let topology else { return nil }
-        var silent: Link?
+        var slow: Link?
         var promising: Link?
         for index in topology.ownerIndexes(of: partition) {
             let link = memberLinks[Int(index)]
             if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
             if link.state == .ready {
-                if !link.isSilent { return link }
-                silent = silent ?? link
+                // Writes that other owners have answered fill the link to a slow one.
+                if !link.isSilent, link.load < configuration.maxInFlight { return link }
+                slow = slow ?? link
             }
             if link.state == .idle, link.retryAt <= now { connect(link) }
             if promising == nil, link.isPromising(at: now) { promising = link }
         }
-        return silent ?? promising
+        return slow ?? promising
     }
 
     /// Any node serves any key. One that is ready, at random; else the first that may become so,

@@ -21,6 +21,9 @@ struct Formation {
     /// When the log says again what this node waits for.
     var said: (isOutside: Bool, again: Instant)?
 
+    /// How long enough nodes wait for silent seeds before they form a cluster without them.
+    private static let patienceWithSeeds = Duration.seconds(5)
+
     /// A node without seeds is a cluster of one.
     mutating func formAlone(_ ground: inout Ground) -> Topology? {
         ground.configuration.seeds.isEmpty ? form([ground.ownMember], &ground) : nil
@@ -48,7 +51,7 @@ struct Formation {
     /// Who is expected but not needed gets some seconds to come, too: later it would be too late
     /// for most.
     private func waitsForSeeds(_ ground: borrowing Ground) -> Bool {
-        guard let since = enoughSince, ground.now.instant < since + .seconds(5) else {
+        guard let since = enoughSince, ground.now.instant < since + Self.patienceWithSeeds else {
             return false
         }
         return !ground.gossip.silentSeeds.isEmpty
