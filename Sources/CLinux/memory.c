@@ -4,6 +4,7 @@
 #include <malloc.h>
 #endif
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -47,6 +48,16 @@ void grepvine_prefault(uintptr_t address) {
 
 void grepvine_return_memory(void) {
 #ifdef __GLIBC__
+    // malloc_trim leaves the free end of a thread's own heap alone, which may have 64 MiB. So that
+    // is borrowed in blocks, whose pages are given back.
+    enum { count = 64, size = 1 << 20 };
+    void *blocks[count];
+    for (int index = 0; index < count; index++) {
+        if (!(blocks[index] = malloc(size))) continue;
+        uintptr_t first = ((uintptr_t)blocks[index] + page - 1) & ~(page - 1);
+        madvise((void *)first, size - page, MADV_DONTNEED);
+    }
+    for (int index = 0; index < count; index++) free(blocks[index]);
     malloc_trim(0);
 #endif
 }
