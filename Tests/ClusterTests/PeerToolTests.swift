@@ -82,7 +82,8 @@ extension ClusterTests {
                 let output = try await run(
                     benchmark, cluster, 0,
                     ["--cluster", "-n", "2000", "-c", "9", "-t", "set,get", "-r", "500"])
-                try #require(output.contains("Cluster has 3 master nodes"), "\(output)")
+                // Valkey's tool, which may be installed under this name, calls masters primaries.
+                try #require(output.contains("Cluster has 3 "), "\(output)")
                 for plan in cluster.plans {
                     try #require(output.contains("127.0.0.1:\(plan.respPort)"), "\(output)")
                 }
