@@ -62,7 +62,10 @@ extension FanOutTests {
             owners[0].onOwnerFrame(Self.owner(10, "purple"))
             _ = try await client.get(Self.key, consistency: .quorum)
             // After a silence that was noticed it would be asked last.
-            while frames(owners[0]).count < 2 { try await Task.sleep(for: .milliseconds(5)) }
+            await owners[0].ownerFrames.first { all in
+                all.count { $0.body == .read(Self.key, wantsValue: true) } >= 2
+            }
+            #expect(frames(owners[0]).count == 2)
             #expect(coordinated(cluster).isEmpty)
         }
     }

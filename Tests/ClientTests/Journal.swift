@@ -25,13 +25,25 @@ final class Journal<Entry: Sendable>: @unchecked Sendable {
         for waiter in met { waiter.continuation.resume(returning: known) }
     }
 
-    /// Everything so far, as soon as that satisfies `isMet`.
+    /// Everything so far, as soon as that satisfies `isMet` or a waiting task is cancelled.
     @discardableResult
     func first(_ isMet: @escaping @Sendable ([Entry]) -> Bool) async -> [Entry] {
+        await withTaskCancellationHandler {
+            await wait(until: isMet)
+        } onCancel: {
+            let (all, known) = lock.withLock {
+                defer { waiters = [] }
+                return (waiters, entries)
+            }
+            for waiter in all { waiter.continuation.resume(returning: known) }
+        }
+    }
+
+    private func wait(until isMet: @escaping @Sendable ([Entry]) -> Bool) async -> [Entry] {
         await withCheckedContinuation { continuation in
             lock.lock()
             let known = entries
-            let isThere = isMet(known)
+            let isThere = isMet(known) || Task.isCancelled
             if !isThere { waiters.append(Waiter(isMet: isMet, continuation: continuation)) }
             lock.unlock()
             if isThere { continuation.resume(returning: known) }
