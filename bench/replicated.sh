@@ -138,3 +138,17 @@ for each in "${rows[@]}"; do
     done
     echo
 done
+
+# The speed of a shared machine changes from minute to minute.
+printf '\nThe lowest and the highest ratio of a single round:\n\n'
+for each in "${rows[@]}"; do
+    printf '%-5s %-8s' "${each%-*}" "${each#*-}"
+    for name in "${names[@]:1}"; do
+        paste "$scratch/grepvine-$each" "$scratch/$name-$each" | awk -v name="$name" '
+            { ratio = $1 / $4 }
+            NR == 1 || ratio < low { low = ratio }
+            ratio > high { high = ratio }
+            END { printf " %10s %5.2f to %5.2f", name, low, high }'
+    done
+    echo
+done

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 static int close_with(int fd) {
@@ -87,16 +88,17 @@ int grepvine_local_address(int fd, struct grepvine_address *address) {
     return 0;
 }
 
+// Not `recv` and `send`: those take two atomic operations each, to let threads be cancelled.
 int64_t grepvine_receive(int fd, void *bytes, size_t count) {
     ssize_t got;
-    do got = recv(fd, bytes, count, 0);
+    do got = syscall(SYS_recvfrom, fd, bytes, count, 0, NULL, NULL);
     while (got < 0 && errno == EINTR);
     return got < 0 ? -errno : got;
 }
 
 int64_t grepvine_send(int fd, const void *bytes, size_t count) {
     ssize_t sent;
-    do sent = send(fd, bytes, count, MSG_NOSIGNAL);
+    do sent = syscall(SYS_sendto, fd, bytes, count, MSG_NOSIGNAL, NULL, 0);
     while (sent < 0 && errno == EINTR);
     return sent < 0 ? -errno : sent;
 }

@@ -119,7 +119,7 @@ extension RESPSession {
         _ command: RESPCommand, _ number: Int, _ form: RESPForm, size: Int, node: inout Node
     ) {
         note(number)
-        queue.append(form, version, size: size)
-        queue.note(AskedCommand(number, decoder.arguments(of: command), at: node.now.instant))
+        let asked = AskedCommand(number, decoder.arguments(of: command), at: lastMoment.instant)
+        queue.append(form, version, size: size, of: asked)
     }
 }

@@ -71,6 +71,14 @@ struct ReplyQueue {
         append(Part(form: form, version: version, isLast: isLast, size: size))
     }
 
+    /// Appends a command of one part, which waits for its answer.
+    @inline(__always)
+    mutating func append(
+        _ form: RESPForm, _ version: RESPVersion, size: Int, of command: AskedCommand
+    ) {
+        append(Part(form: form, version: version, isLast: true, size: size, command: command))
+    }
+
     mutating func append(ready reply: [UInt8]) {
         append(
             Part(form: .get, version: .two, isLast: true, size: reply.count, answer: .bytes(reply)))
@@ -87,11 +95,12 @@ struct ReplyQueue {
         append(Part(form: form, version: version, isLast: true, size: 0, answer: .end))
     }
 
-    private mutating func append(_ part: Part) {
-        parts.append(part)
-        if isSilent { parts[parts.count - 1].isSilent = true }
+    @inline(__always)
+    private mutating func append(_ part: consuming Part) {
         bytes += part.size
         if part.isLast { whole += 1 }
+        part.isSilent = isSilent
+        parts.append(part)
     }
 
     /// An answer has come. False for numbers that are over.
@@ -105,10 +114,13 @@ struct ReplyQueue {
 
     /// Ends a command of one part whose answer has just come, when it is the oldest one: the answer
     /// need not wait here. Nil when it must.
+    @inline(__always)
     mutating func end(_ number: UInt64) -> (version: RESPVersion, command: AskedCommand?)? {
         guard number == first, !isEmpty, !isReady, !parts[head].isSilent else { return nil }
         let (version, command) = (parts[head].version, parts[head].command)
-        remove(1)
+        bytes -= parts[head].size
+        whole -= 1
+        advance(by: 1)
         return (version, command)
     }
 
@@ -167,6 +179,10 @@ struct ReplyQueue {
             // The place stays for a while, its value must not.
             parts[index].answer = nil
         }
+        advance(by: count)
+    }
+
+    private mutating func advance(by count: Int) {
         head += count
         first &+= UInt64(count)
         answered = 0

@@ -40,10 +40,12 @@ extension Server {
     private func handOver() {
         guard !node.ground.plainReplies.isEmpty else { return }
         swap(&replies, &node.ground.plainReplies)
-        for reply in replies.replies {
-            if latest?.id != reply.session { latest = sessions[reply.session] }
-            guard let session = latest else { continue }
-            session.deliver(reply, of: replies, node: &node)
+        var next = 0
+        while next < replies.replies.count {
+            let run = replies.run(from: next)
+            next = run.upperBound
+            guard let session = sessions[replies.replies[run.lowerBound].session] else { continue }
+            session.deliver(run, of: replies, node: &node)
             touch(session)
         }
         replies.removeAll()

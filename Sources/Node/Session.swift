@@ -127,11 +127,13 @@ final class Session {
         }
     }
 
-    /// Delivers the reply to a Redis client's GET or SET that could not be answered at once.
-    func deliver(
-        _ reply: PlainReplies.Reply, of replies: borrowing PlainReplies, node: inout Node
-    ) {
-        resp?.deliver(reply, of: replies, node: &node, output: &connection.output)
+    /// Delivers replies to a Redis client's GETs and SETs that could not be answered at once.
+    func deliver(_ run: Range<Int>, of replies: borrowing PlainReplies, node: inout Node) {
+        guard let resp else { return }
+        for index in run {
+            resp.deliver(
+                replies.replies[index], of: replies, node: &node, output: &connection.output)
+        }
     }
 
     func deliver(_ keys: KeysPage, _ number: UInt64, node: inout Node) {

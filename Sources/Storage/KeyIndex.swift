@@ -18,6 +18,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     let tables: UnsafeMutablePointer<IndexTable>
     let pageLines: Int
+    private var guesses = SlotGuesses()
     private let seed: UInt64
     private let hashMask: UInt64
 
@@ -73,10 +74,12 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     }
 
     /// Where the first record lies that may be that of a hash; nearly always it is. No record is
-    /// read.
+    /// read. The slot is remembered for the look-up that will follow.
     @inline(__always)
-    func candidate(for hash: KeyHash) -> RecordAddress? {
-        firstSlot(of: hash) { _ in true }.map { RecordAddress(slot: $0.pointee) }
+    func guess(_ hash: KeyHash) -> RecordAddress? {
+        guard let slot = firstSlot(of: hash, where: { _ in true }) else { return nil }
+        guesses[hash] = slot
+        return RecordAddress(slot: slot.pointee)
     }
 
     /// The slot of a key; valid until the next insertion or removal.
@@ -84,7 +87,10 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     func slot(
         of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ bases: SegmentBases
     ) -> UnsafeMutablePointer<UInt64>? {
-        firstSlot(of: hash) { bases.record($0).hasKey(key) }
+        if let slot = guesses[hash], bases.record(RecordAddress(slot: slot.pointee)).hasKey(key) {
+            return slot
+        }
+        return firstSlot(of: hash) { bases.record($0).hasKey(key) }
     }
 
     /// The slot that holds exactly this address; no record is read.
@@ -103,11 +109,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         for _ in 0..<Int(page.lines) {
             let start = slots + line * IndexPage.lineSlots
             // No branch for each slot: the processor would guess wrong for nearly every key.
-            var matches: UInt32 = 0
-            for index in 0..<IndexPage.lineSlots {
-                let isEqual: UInt64 = (((start[index] >> 48) ^ hash.fingerprint) &- 1) >> 63
-                matches |= UInt32(truncatingIfNeeded: isEqual) &<< index
-            }
+            var matches = grepvine_match_slots(start, UInt16(hash.fingerprint))
             while matches != 0 {
                 let slot = start + matches.trailingZeroBitCount
                 if slot.pointee != 0, isMeant(RecordAddress(slot: slot.pointee)) { return slot }
@@ -135,6 +137,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     /// Adds a key that is not there, given its already encoded slot.
     mutating func insert(_ hash: KeyHash, _ slot: UInt64, _ bases: SegmentBases) {
         let table = tables + hash.tableNumber
+        guesses.removeAll()
         bytes += makeRoom(in: table, hash, bases)
         let page = table.pointee.canonicalPage(hash)
         page.pointee.place(slot)
@@ -147,6 +150,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
         let table = tables + hash.tableNumber
         let page = table.pointee.canonicalPage(hash)
+        guesses.removeAll()
         page.pointee.vacate(slot)
         page.pointee.count -= 1
         table.pointee.count -= 1
@@ -157,11 +161,13 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     mutating func forget(_ table: UnsafeMutablePointer<IndexTable>, _ bytes: Int) {
         count -= table.pointee.count
         self.bytes -= bytes
+        guesses.removeAll()
         table.pointee.free()
     }
 
     mutating func removeAll() {
         for number in 0..<Partition.count { tables[number].free() }
+        guesses.removeAll()
         count = 0
         bytes = Self.emptyBytes
     }

@@ -20,38 +20,45 @@ struct PastVersions: ~Copyable {
     /// No place lies across two cache lines, and the table fits one large page of 2 MiB.
     private static let placeBytes = 32
 
-    /// Taken with the first version.
+    /// Mapped when it is first needed.
     private var memory: MemorySegment?
     private var places: UnsafeMutableRawPointer?
     /// Versions up to this one may have been here in an earlier life; nil while nothing is to be
     /// remembered.
     private var start: HybridClock?
+    /// The latest versions. They wait here while their places are fetched from memory.
+    private let latest = UnsafeMutableBufferPointer<Version>.allocate(capacity: 32)
+    private var latestCount = 0
+
+    deinit { latest.deallocate() }
 
     /// Remembers from now on. Up to `start` versions may have been here and gone before.
     mutating func begin(after start: HybridClock) { self.start = start }
 
     var hasBegun: Bool { start != nil }
 
-    /// Fetches from memory what `note` will need soon.
-    @inline(__always)
-    func prefetch(_ version: Version) {
-        if let place = place(of: version) { grepvine_prefetch(place) }
-    }
-
     @inline(__always)
     mutating func note(_ version: Version) {
-        if start != nil { keep(version) }
+        guard hasBegun else { return }
+        grepvine_prefetch(place(of: version))
+        latest[latestCount] = version
+        latestCount += 1
+        if latestCount == latest.count { keepLatest() }
     }
 
-    private mutating func keep(_ version: Version) {
+    private mutating func keepLatest() {
         if places == nil {
             memory = MemorySegment(bytes: Self.count * Self.placeBytes)
             places = memory?.base
         }
-        guard let place = place(of: version) else { preconditionFailure("no memory for 2 MiB") }
-        let old = place.pointee
-        guard old.version != version else { return }
-        place.pointee = Place(version: version, forgotten: max(old.forgotten, old.version.clock))
+        for version in latest {
+            guard let place = place(of: version) else { preconditionFailure("no memory for 2 MiB") }
+            let old = place.pointee
+            guard old.version != version else { continue }
+            let forgotten = max(old.forgotten, old.version.clock)
+            place.pointee = Place(version: version, forgotten: forgotten)
+        }
+        latestCount = 0
     }
 
     /// Whether the version was here and made room for another one; nil when that is forgotten.
@@ -59,6 +66,7 @@ struct PastVersions: ~Copyable {
     /// - Parameter isOwn: it was stamped in this life, so that no earlier one can have had it.
     func contains(_ version: Version, isOwn: Bool) -> Bool? {
         guard let start else { return nil }
+        if latest[..<latestCount].contains(version) { return true }
         var forgotten = isOwn ? HybridClock(rawValue: 0) : start
         if let place = place(of: version)?.pointee {
             if place.version == version { return true }

@@ -36,7 +36,6 @@ extension RecordStore {
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let version = stored?.version {
-            past.prefetch(version)
             if version == source.version {
                 if stored.map(source.isSameValue(as:)) == false { return .differing }
                 // An older delete than what went came as a copy, for other owners, and promises

@@ -1,4 +1,3 @@
-import CLinux
 package import GrepvineDistCore
 
 /// One node's memory: versioned records in append-only segments behind a key index (design 12).
@@ -46,57 +45,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     package func hash(of record: RecordView) -> KeyHash { index.hash(of: record) }
-
-    /// Hides the latency of memory from a batch of commands: short loops over all of their hashes,
-    /// each fetching what the next one reads.
-    package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>) {
-        for item in batch { grepvine_prefetch(index.tables + item.hash.tableNumber) }
-        for item in batch { index.prefetchDirectory(item.hash) }
-        for item in batch { index.prefetch(item.hash) }
-        // The first records that will be replaced, whose versions go to `past`.
-        var replaced = InlineArray<32, UInt64>(repeating: 0)
-        var count = 0
-        for item in batch {
-            if item.use == .write { grepvine_prefetch(partitions + item.hash.tableNumber) }
-            guard let found = index.candidate(for: item.hash) else { continue }
-            segments.bases.prefetchHead(at: found)
-            if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 111) }
-            guard item.use == .write else { continue }
-            segments.prefetchDeath(of: found)
-            guard past.hasBegun, count < replaced.count else { continue }
-            replaced[count] = found.bits
-            count += 1
-        }
-        for index in 0..<count {
-            past.prefetch(segments.bases.record(RecordAddress(slot: replaced[index])).version)
-        }
-    }
-
-    /// Prefetches a batch of any length, a part at a time: call it before each item is needed.
-    @inline(__always)
-    package func prefetch(_ batch: [Prefetch], before index: Int) {
-        guard index % Self.fetchedAtOnce == 0 else { return }
-        batch.withUnsafeBufferPointer {
-            let end = min(index + Self.fetchedAtOnce, $0.count)
-            prefetch(UnsafeBufferPointer(rebasing: $0[index..<end]))
-        }
-    }
-
-    private static let fetchedAtOnce = 32
-
-    /// A key that will be needed soon.
-    package struct Prefetch {
-        /// What will be done with the record: its version or its value read, or all replaced.
-        package enum Use { case version, value, write }
-
-        package let hash: KeyHash
-        let use: Use
-
-        package init(_ hash: KeyHash, for use: Use) {
-            self.hash = hash
-            self.use = use
-        }
-    }
 
     /// The newest record of a key, also when it is a tombstone or expired: the caller decides.
     /// Valid until the next mutation; its bytes may be the source of that mutation.

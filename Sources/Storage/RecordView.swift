@@ -125,6 +125,14 @@ package struct RecordView {
     @inline(__always)
     package func hasKey(_ other: UnsafeRawBufferPointer) -> Bool {
         guard keyLength == other.count, let bytes = other.baseAddress else { return false }
-        return memcmp(start + RecordLayout.header, bytes, other.count) == 0
+        let own = start + RecordLayout.header
+        guard (8...32).contains(other.count) else { return memcmp(own, bytes, other.count) == 0 }
+        // Four words that overlap. `memcmp` would read past the key, into a line not fetched.
+        let last = other.count - 8
+        func difference(_ offset: Int) -> UInt64 {
+            own.loadUnaligned(fromByteOffset: min(offset, last), as: UInt64.self)
+                ^ bytes.loadUnaligned(fromByteOffset: min(offset, last), as: UInt64.self)
+        }
+        return difference(0) | difference(8) | difference(16) | difference(24) == 0
     }
 }

@@ -241,7 +241,7 @@ extension RecordStore {
     ) {
         for (_, hash) in found { index.prefetch(hash) }
         for (_, hash) in found {
-            if let other = index.candidate(for: hash) { segments.bases.prefetchHead(at: other) }
+            if let other = index.guess(hash) { segments.bases.prefetchHead(at: other) }
         }
         for (record, hash) in found {
             let address = RecordAddress(segment: number, offset: kept.offset(of: record))

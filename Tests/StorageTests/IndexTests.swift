@@ -64,6 +64,50 @@ struct IndexTests {
         #expect((store.statistics.indexBytes - empty) / count <= most)
     }
 
+    @Test("a key is found after prefetching, whatever has moved or gone in between")
+    func staleGuesses() {
+        let store = TestStore()
+        let keys = (0..<100).map { Key("{one}\($0)") }
+        func prefetchAll() {
+            let batch = keys.map { RecordStore.Prefetch(store.hash($0), for: .write) }
+            batch.withUnsafeBufferPointer { store.store.prefetch($0) }
+        }
+        for (number, key) in keys.enumerated() {
+            // Pages grow and split; a write through a slot of a freed page would be lost.
+            prefetchAll()
+            store.merge(Record(key: key, version: .at(1)))
+            let longer = Record(
+                key: keys[0], version: .at(UInt64(number + 2)),
+                value: Array(repeating: 1, count: 8 * number))
+            store.merge(longer)
+            prefetchAll()
+            #expect(store.record(keys[0]) == longer)
+        }
+        for key in keys[1..<50] {
+            prefetchAll()
+            #expect(store.remove(key, ifVersion: .at(1)))
+            #expect(store.record(key) == nil)
+        }
+        prefetchAll()
+        store.store.removeAll()
+        #expect(keys.allSatisfy { store.record($0) == nil })
+    }
+
+    @Test(
+        "keys that differ in any one byte are told apart", arguments: [1, 7, 8, 9, 17, 25, 32, 33])
+    func comparesWholeKeys(length: Int) {
+        let key = [UInt8](repeating: 7, count: length)
+        Record(key: Key(key), version: .at(1)).encoded().withUnsafeBytes { bytes in
+            let record = RecordView(start: bytes.baseAddress!)
+            #expect(key.withUnsafeBytes { record.hasKey($0) })
+            for place in key.indices {
+                var other = key
+                other[place] = 8
+                #expect(other.withUnsafeBytes { !record.hasKey($0) }, "byte \(place)")
+            }
+        }
+    }
+
     @Test("prefetching changes nothing, whether a key is there or not")
     func prefetch() {
         let store = TestStore()

@@ -30,7 +30,9 @@ struct PastVersionsTests {
         #expect(store.held(Self.version(11)) == true)
         #expect(store.held(Self.version(12)) == false)
         #expect(store.held(Self.version(30)) == false, "it is there, and not gone")
-        for clock in 31..<300_000 as Range<UInt64> { Self.write(clock, to: &store) }
+        for clock in 31..<130 as Range<UInt64> { Self.write(clock, to: &store) }
+        #expect((31..<129).allSatisfy { store.held(Self.version($0)) == true })
+        for clock in 130..<300_000 as Range<UInt64> { Self.write(clock, to: &store) }
         #expect(store.held(Self.version(299_998)) == true)
         #expect(store.held(Self.version(20)) == nil, "forgotten, and it says so")
     }

@@ -10,6 +10,16 @@
 /// Asks the processor to fetch the cache line that holds `address`. Never faults.
 static inline void grepvine_prefetch(const void *address) { __builtin_prefetch(address, 0, 3); }
 
+/// Bit `i` of the result says whether the top 16 bits of `slots[i]` are `fingerprint`; 8 slots.
+static inline uint32_t grepvine_match_slots(const uint64_t *slots, uint16_t fingerprint) {
+    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "odd halves are the upper ones");
+    typedef uint32_t halves __attribute__((ext_vector_type(16), aligned(8), may_alias));
+    typedef _Bool bits __attribute__((ext_vector_type(8)));
+    halves line = *(const halves *)slots;
+    bits found = __builtin_convertvector(line.odd >> 16 == (uint32_t)fingerprint, bits);
+    return __builtin_bit_cast(uint8_t, found);
+}
+
 /// CRC32C (Castagnoli) of `count` bytes, continuing from `crc` (0 to start).
 uint32_t grepvine_crc32c(uint32_t crc, const void *bytes, size_t count);
 

@@ -3,51 +3,56 @@ import GrepvineDistCore
 /// Where the owners of each partition stand among the peers. Every operation asks for them, so they
 /// are found anew when topology or peers change: asking neither allocates nor counts references.
 struct OwnerRoutes {
-    /// The index that stands for this node itself.
-    static let own: Int32 = -1
-    private static let unknown: Int32 = -2
+    /// One owner of a partition.
+    struct Owner {
+        fileprivate let packed: (peer: Int16, place: UInt16)
+
+        /// Where it stands among the peers; negative for this node, and for one that is no peer.
+        var peer: Int { Int(packed.peer) }
+        /// Where it stands in the preference list; 0 for the preferred owner.
+        var place: Int { Int(packed.place) }
+    }
 
     /// The number of owners of each partition.
     let ownerCount: Int
-    /// Preferred owner first, one partition after the other.
-    private let places: [Int32]
+    /// One partition after the other.
+    private let owners: [Owner]
     private let owned: PartitionSet
-    /// Where the peer with the next higher id after this node's stands.
-    let successor: Int
 
-    init() { (ownerCount, places, owned, successor) = (0, [], PartitionSet(), 0) }
+    init() { (ownerCount, owners, owned) = (0, [], PartitionSet()) }
 
     init(_ topology: Topology, own: NodeID, _ peers: PeerTable) {
         ownerCount = topology.ownersPerPartition
         owned = PartitionSet(topology.partitions(ownedBy: own))
-        successor = peers.all.firstIndex { $0.id > own } ?? 0
-        let members = topology.members.map { member in
-            member.id == own
-                ? Self.own : peers.position(of: member.id).map { Int32($0) } ?? Self.unknown
-        }
-        places = Partition.all.flatMap { partition in
-            topology.ownerIndexes(of: partition).map { members[Int($0)] }
+        let ids = topology.members.map(\.id)
+        let positions = ids.map { peers.position(of: $0).flatMap { Int16(exactly: $0) } ?? -1 }
+        let successor = ids.firstIndex { $0 > own } ?? 0
+        let turns = ids.indices.map { ($0 + ids.count - successor) % ids.count }
+        owners = Partition.all.flatMap { partition in
+            topology.ownerIndexes(of: partition).enumerated()
+                .sorted { turns[Int($0.element)] < turns[Int($1.element)] }
+                .map { Owner(packed: (positions[Int($0.element)], UInt16($0.offset))) }
         }
     }
 
-    /// Where an owner stands among the peers; negative for this node, and for one that is no peer.
+    /// The owners of a partition by id, beginning behind this node and ending with it. Unlike the
+    /// order of preference this is alike from key to key, so the processor guesses loops right.
     ///
-    /// - Parameter owner: 0 for the preferred one.
+    /// - Parameter turn: below `ownerCount`.
     @inline(__always)
-    func peer(ofOwner owner: Int, in partition: Partition) -> Int {
-        Int(places[Int(partition.number) * ownerCount + owner])
+    func owner(_ turn: Int, of partition: Partition) -> Owner {
+        owners[Int(partition.number) * ownerCount + turn]
     }
 
     func isOwn(_ partition: Partition) -> Bool { owned.contains(partition) }
 
-    /// Which of the owners of a partition a peer is.
+    /// Where a peer stands in the preference list of a partition; nil unless it is an owner.
     @inline(__always)
-    func owner(of partition: Partition, atPeer peer: Int) -> Int? {
-        // No early exit: the place differs from key to key, and the processor would guess wrong.
-        var found = -1
-        for owner in 0..<ownerCount {
-            found = self.peer(ofOwner: owner, in: partition) == peer ? owner : found
+    func place(ofPeer peer: Int, in partition: Partition) -> Int? {
+        for turn in 0..<ownerCount {
+            let owner = owner(turn, of: partition)
+            if owner.peer == peer { return owner.place }
         }
-        return found < 0 ? nil : found
+        return nil
     }
 }

@@ -66,6 +66,23 @@ extension Ground {
         return ReadAnswer(version: record.version, state: state, isRecovering: isRecovering)
     }
 
+    /// What `answer` says, if the version says it all; nil otherwise. Whether a value has expired
+    /// the owners' clocks decide together.
+    @inline(__always)
+    func ordinaryAnswer(
+        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition
+    ) -> (version: Version, state: ReadAnswer.State)? {
+        // Most reads find a live value, and are spared the making of a whole answer.
+        if let record, record.isLive(at: now.wall), time.isKnown, isInSync(partition) {
+            return (record.version, .value)
+        }
+        let answer = answer(key, record, partition)
+        guard !answer.isRecovering, answer.state != .evicted, answer.state != .expired else {
+            return nil
+        }
+        return (answer.version, answer.state)
+    }
+
     /// Whether answers of this node count towards read quorums of the partition (R5).
     func isInSync(_ partition: Partition) -> Bool {
         !keeping.waitsForTime && recoveryTracker?.isInSync(partition) ?? false

@@ -67,8 +67,7 @@ extension Ground {
             return nil
         }
         let record = wantsValue ? load(key, hash) : store.read(key, hash)
-        let answer = answer(key, record, hash.partition)
-        guard answer.isOrdinary else { return nil }
+        guard let answer = ordinaryAnswer(key, record, hash.partition) else { return nil }
         if wantsValue, answer.state == .value, let record {
             guard record.valueLength <= Reads.longestOrdinary else { return nil }
             outbox.add(header(of: .values, stamp: stamp), .values, id, record.encoded)

@@ -54,7 +54,7 @@ struct FrameBatch {
     func item(
         _ index: Int, in store: borrowing RecordStore
     ) -> (id: UInt64, hash: KeyHash, bytes: UnsafeRawBufferPointer) {
-        store.prefetch(keys, before: index)
+        keys.withUnsafeBufferPointer { store.prefetch($0, before: index) }
         return (items[index].id, keys[index].hash, items[index].bytes)
     }
 

@@ -9,8 +9,8 @@ struct OrdinaryWrite {
     let deadline: Instant
     /// How many nodes own the key.
     let owners: Int
-    /// This node is one of them, and takes the record last.
-    let isOwn: Bool
+    /// This node's bit of `holders`; 0 unless it is an owner.
+    private let own: UInt16
     /// A SET of a Redis client, which takes a plain reply.
     let isPlain: Bool
     /// The owners that have the record, one bit for each position in the owner list.
@@ -20,7 +20,7 @@ struct OrdinaryWrite {
 
     init(
         _ request: RequestID, _ version: Version, _ hash: KeyHash, began: Instant,
-        deadline: Instant, owners: Int, isOwn: Bool, isPlain: Bool
+        deadline: Instant, owners: Int, ownPlace: Int?, isPlain: Bool
     ) {
         self.request = request
         self.version = version
@@ -28,9 +28,12 @@ struct OrdinaryWrite {
         self.began = began
         self.deadline = deadline
         self.owners = owners
-        self.isOwn = isOwn
+        own = ownPlace.map { 1 << UInt16($0) } ?? 0
         self.isPlain = isPlain
     }
+
+    /// This node is an owner, and takes the record last.
+    var isOwn: Bool { own != 0 }
 
     /// Owners that must have it before the client is answered.
     var needed: Int { Consistency.quorum.required(of: owners) }
@@ -48,5 +51,9 @@ struct OrdinaryWrite {
         return !isAnswered && holders.nonzeroBitCount == needed - (isOwn ? 1 : 0)
     }
 
-    mutating func answered() { isAnswered = true }
+    /// This node has taken the record, if it is an owner, and has told the client.
+    mutating func answered() {
+        holders |= own
+        isAnswered = true
+    }
 }

@@ -72,9 +72,10 @@ extension Reads {
         start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
         UnsafeMutableRawBufferPointer(start: start + 2, count: key.count).copyMemory(from: key)
         let question = UnsafeRawBufferPointer(start: start, count: 2 + key.count)
-        for owner in 0..<owners where read.isAsked(owner) {
-            let peer = ground.routes.peer(ofOwner: owner, in: hash.partition)
-            ask(peer, sender == owner ? .gets : .reads, question, for: id, &ground)
+        for turn in 0..<owners {
+            let owner = ground.routes.owner(turn, of: hash.partition)
+            guard read.isAsked(owner.place) else { continue }
+            ask(owner.peer, sender == owner.place ? .gets : .reads, question, for: id, &ground)
         }
         return true
     }
@@ -98,17 +99,17 @@ extension Reads {
         for read: OrdinaryRead, _ ground: borrowing Ground
     ) -> (place: Int, peer: Int)? {
         var best: (place: Int, peer: Int)?
-        var lowest = (rank: Int.max, distance: UInt.max)
+        var lowest = (rank: Int.max, order: Int.max)
         let asksSuccessor = read.isOwn && ground.limits.eviction != .s3fifo
-        for place in 0..<ground.routes.ownerCount where !read.isAsked(place) {
-            let peer = ground.routes.peer(ofOwner: place, in: read.hash.partition)
-            guard peer >= 0, ground.peers.takesMany(at: peer),
+        for turn in 0..<ground.routes.ownerCount {
+            let owner = ground.routes.owner(turn, of: read.hash.partition)
+            let (place, peer) = (owner.place, owner.peer)
+            guard peer >= 0, !read.isAsked(place), ground.peers.takesMany(at: peer),
                 read.isOwn || ground.peers.all[peer].protocolVersion >= ProtocolVersion.sendsValues
             else { continue }
             let rank = ground.peers.all[peer].route.rank(at: ground.now.instant)
-            // Peers before the successor wrap around, to the highest numbers.
-            let distance = asksSuccessor ? UInt(bitPattern: peer - ground.routes.successor) : 0
-            if (rank, distance) < lowest { (best, lowest) = ((place, peer), (rank, distance)) }
+            let order = asksSuccessor ? turn : place
+            if (rank, order) < lowest { (best, lowest) = ((place, peer), (rank, order)) }
         }
         return best
     }
@@ -122,9 +123,10 @@ extension Reads {
             return
         }
         ground.metrics.readHedges += 1
-        for owner in 0..<ground.routes.ownerCount where read.awaits(owner) {
-            let slow = ground.routes.peer(ofOwner: owner, in: read.hash.partition)
-            if slow >= 0 { ground.peers.all[slow].route.tail.exceeded() }
+        for turn in 0..<ground.routes.ownerCount {
+            let slow = ground.routes.owner(turn, of: read.hash.partition)
+            guard slow.peer >= 0, read.awaits(slow.place) else { continue }
+            ground.peers.all[slow.peer].route.tail.exceeded()
         }
         ordinary[index].ask(place, forValue: read.awaitsValue)
         let key = self.key(of: index)
@@ -216,7 +218,7 @@ extension Reads {
         guard ground.now.instant < ordinary[index].deadline,
             ground.clock.observe(version.clock, at: ground.now.wall),
             let peer,
-            let place = ground.routes.owner(of: ordinary[index].hash.partition, atPeer: peer)
+            let place = ground.routes.place(ofPeer: peer, in: ordinary[index].hash.partition)
         else { return false }
         return ordinary[index].note(version, by: place)
     }
@@ -234,8 +236,8 @@ extension Reads {
         if read.isOwn {
             let key = key(of: index)
             let record = ground.load(key, read.hash)
-            let answer = ground.answer(key, record, read.hash.partition)
-            guard answer.isOrdinary, answer.version == read.version else {
+            let answer = ground.ordinaryAnswer(key, record, read.hash.partition)
+            guard let answer, answer.version == read.version else {
                 return resume(index, &ground)
             }
             found = answer.state == .value ? record : nil
@@ -295,12 +297,6 @@ extension Reads {
     mutating func resumeAll(_ ground: inout Ground) {
         while let oldest = ordinary.oldest { resume(oldest, &ground) }
     }
-}
-
-extension ReadAnswer {
-    /// The version says all that there is to say. Whether a value has expired the owners' clocks
-    /// decide together.
-    var isOrdinary: Bool { !isRecovering && state != .evicted && state != .expired }
 }
 
 extension Entry {

@@ -66,30 +66,28 @@ extension Writes {
             ordinary.bytes + single.bytes < ground.configuration.limits.pendingBytes / 2,
             ground.configuration.plantedBug != .equalVersionDifferentBytes
         else { return false }
-        var isOwn = false
-        for owner in 0..<owners {
-            let place = ground.routes.peer(ofOwner: owner, in: hash.partition)
-            if place == OwnerRoutes.own {
-                isOwn = true
-            } else if place < 0 || !ground.peers.takesMany(at: place) {
-                return false
-            }
+        let isOwn = ground.isOwner(of: hash.partition)
+        let others = isOwn ? owners - 1 : owners
+        guard others > 0 else { return false }
+        for turn in 0..<others {
+            let peer = ground.routes.owner(turn, of: hash.partition).peer
+            guard peer >= 0, ground.peers.takesMany(at: peer) else { return false }
         }
-        guard owners > 1 || !isOwn else { return false }
         var source = source
         source.version = ground.clock.next(at: ground.now.wall)
         let id = ordinary.next
         let write = OrdinaryWrite(
             request, source.version, hash, began: ground.now.instant, deadline: end,
-            owners: owners, isOwn: isOwn, isPlain: isPlain)
+            owners: owners,
+            ownPlace: isOwn ? ground.routes.owner(others, of: hash.partition).place : nil,
+            isPlain: isPlain)
         let start = ordinary.append(write, bytes: source.size)
         // Only the log has checksums of records.
         RecordWriter.write(source, at: start, withChecksum: false)
         let record = UnsafeRawBufferPointer(start: start, count: source.size)
-        for owner in 0..<owners {
-            let place = ground.routes.peer(ofOwner: owner, in: hash.partition)
-            guard place >= 0 else { continue }
-            ground.peers.all[place].outbox.add(ground.header(of: .writes), .writes, id, record)
+        for turn in 0..<others {
+            let peer = ground.routes.owner(turn, of: hash.partition).peer
+            ground.peers.all[peer].outbox.add(ground.header(of: .writes), .writes, id, record)
         }
         return true
     }
@@ -130,7 +128,7 @@ extension Writes {
     /// - Parameter peer: the place among the peers of who has it.
     private mutating func note(_ peer: Int, has index: Int, _ ground: inout Ground) -> Bool {
         let partition = ordinary[index].hash.partition
-        guard let place = ground.routes.owner(of: partition, atPeer: peer) else { return false }
+        guard let place = ground.routes.place(ofPeer: peer, in: partition) else { return false }
         let mayEnd = ordinary[index].note(holder: place)
         if ordinary[index].isOver { ordinary.end(at: index) }
         return mayEnd
@@ -158,11 +156,7 @@ extension Writes {
             ground.reply(.written(receipt), to: write.request)
         }
         ordinary[index].answered()
-        if write.isOwn {
-            _ = note(Int(OwnerRoutes.own), has: index, &ground)
-        } else if ordinary[index].isOver {
-            ordinary.end(at: index)
-        }
+        if ordinary[index].isOver { ordinary.end(at: index) }
     }
 
     /// From now on the write is one of `single`.

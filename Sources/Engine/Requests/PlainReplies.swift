@@ -37,6 +37,13 @@ package struct PlainReplies: ~Copyable {
         values.append(value)
     }
 
+    /// The replies from `first` on that are all for the same session.
+    package func run(from first: Int) -> Range<Int> {
+        var end = first + 1
+        while end < replies.count, replies[end].session == replies[first].session { end += 1 }
+        return first..<end
+    }
+
     /// Valid until the next change.
     package func value(start: Int, count: Int) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: values.readable[start..<start + count])
