@@ -13,7 +13,8 @@ PREFIX ?= /usr/local
 
 # One set of flags for every build, so that no target rebuilds what another has built.
 BUILD_FLAGS = --explicit-target-dependency-import-check error
-# Tests, too, run optimised code: simulated clusters take a fifth of the time.
+# Tests, too, run optimised code: simulated clusters take a fifth of the time. They need testing
+# enabled in every module; what speed needs is in Package.swift.
 RELEASE_FLAGS = $(BUILD_FLAGS) -c release -Xswiftc -enable-testing $(DEBUG_INFO)
 # Backtraces and profiles need lines only. Describing each variable takes a fifth of the build.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
@@ -22,7 +23,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim check demo \
-	announce bench bench-memory corpus \
+	bench bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk grep-parity clean
 
 help: ## list the targets
@@ -65,12 +66,12 @@ sim: deps ## simulate clusters: make sim SEEDS=17 replays one seed
 
 check: lint test sim ## everything that CI does
 
-announce:
-	@test -x .build/release/grepvine || echo "This builds first, which takes five to ten" \
-		"minutes on two cores; the demo itself takes half a minute."
-
-demo: announce release ## three nodes, real documents, one node killed
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+# The debug build is there much sooner, and `make quick` uses it as well.
+demo: deps ## three nodes, real documents, one node killed
+	@test -x .build/debug/grepvine || echo "This builds first, which takes about two minutes" \
+		"on two cores; the demo itself takes half a minute."
+	$(SWIFT) build $(BUILD_FLAGS) --product grepvine
+	GREPVINE_BINARY="$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)/grepvine" \
 		Scripts/demo.sh
 
 bench: bench-deps release ## one node beside redis-server, then three nodes

@@ -13,12 +13,28 @@ let common: [SwiftSetting] = [
 /// Targets that touch no C: the compiler also marks every unsafe construct.
 let safe: [SwiftSetting] = common + [.strictMemorySafety()]
 
+/// Lets the compiler inline small functions across modules and files (docs/decisions/0054). It does
+/// so for `package` functions only when testing is enabled.
+let inlining: SwiftSetting = {
+    var flags = ["-enable-testing"]
+    // Another version of the compiler may not have these.
+    #if compiler(>=6.3) && compiler(<6.4)
+        flags += ["-Xllvm", "-cmo-function-size-limit=50"]
+        flags += ["-Xfrontend", "-enable-single-module-llvm-emission"]
+    #endif
+    return .unsafeFlags(flags, .when(configuration: .release))
+}()
+
+/// Unoptimised vector code is so slow that the grep of the demo would pass its deadline.
+let alwaysOptimised = SwiftSetting.unsafeFlags(["-O"], .when(configuration: .debug))
+
 func library(
-    _ name: String, safe isSafe: Bool = false, _ dependencies: [Target.Dependency] = []
+    _ name: String, safe isSafe: Bool = false, _ dependencies: [Target.Dependency] = [],
+    with settings: SwiftSetting...
 ) -> Target {
     .target(
         name: "Grepvine\(name)", dependencies: dependencies, path: "Sources/\(name)",
-        swiftSettings: isSafe ? safe : common)
+        swiftSettings: (isSafe ? safe : common) + settings)
 }
 
 /// Tests are not optimised in any build: what takes their time is in the libraries, and compiling
@@ -47,17 +63,19 @@ let package = Package(
     ],
     targets: [
         // Pure: values in, values out.
-        library("DistCore", safe: true),
+        library("DistCore", safe: true, with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
-        library("Search", safe: true, ["GrepvineDistCore"]),
+        library("Search", safe: true, ["GrepvineDistCore"], with: alwaysOptimised),
         // Edges: memory and sockets.
-        library("Storage", ["GrepvineDistCore", "CLinux"]),
-        library("Transport", ["GrepvineDistCore", "CLinux", "CMsgpack", "CZlib", "COpenSSL"]),
+        library("Storage", ["GrepvineDistCore", "CLinux"], with: inlining),
+        library(
+            "Transport", ["GrepvineDistCore", "CLinux", "CMsgpack", "CZlib", "COpenSSL"],
+            with: inlining),
         // Whole.
         library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"]),
         library("Scan", ["GrepvineDistCore", "GrepvineSearch", "GrepvineStorage"]),
-        library("Engine", below + ["GrepvineScan", "CLua"]),
-        library("Faces", below + ["GrepvineScan", "GrepvineEngine"]),
+        library("Engine", below + ["GrepvineScan", "CLua"], with: inlining),
+        library("Faces", below + ["GrepvineScan", "GrepvineEngine"], with: inlining),
         library("Node", below + houses + ["CLinux", "COpenSSL"]),
         library("Simulation", below + houses),
         // Mains.

@@ -131,6 +131,6 @@ cat <<'END'
 the demo is over: every step did what it said
 
 Go on yourself:
-  make install PREFIX="$HOME/.local"    # grepvine, its manual page and completions
+  make install PREFIX="$HOME/.local"    # an optimised grepvine, manual page and completions
   grepvine dev                          # three nodes on this machine, and what to try on them
 END

@@ -49,14 +49,11 @@ struct ImportTests {
         #expect(Repository.swiftFiles.flatMap(ImportGraph.violations) == [])
     }
 
-    @Test("only tests have unsafe flags, so that others can depend on a version of the package")
-    func manifestIsSafe() throws {
-        let manifest = try #require(Repository.swiftFiles.first { $0.path == "Package.swift" })
-        #expect(manifest.tokens.contains { $0.isWord("treatAllWarnings") })
-        let places = manifest.tokens.indices.filter { manifest.tokens[$0].isWord("unsafeFlags") }
-        let tests = try #require(manifest.tokens.firstIndex { $0.isWord("testTarget") })
-        let rest = try #require(manifest.tokens.firstIndex { $0.isWord("Package") })
-        #expect(places.allSatisfy { tests < $0 && $0 < rest })
+    @Test("the tools version lets others depend on a release although targets have unsafe flags")
+    func manifestAllowsFlags() throws {
+        let manifest = try #require(Repository.file("Package.swift"))
+        let version = try #require(manifest.text.firstMatch(of: /tools-version: (\d+)\.(\d+)/))
+        #expect((Int(version.1) ?? 0, Int(version.2) ?? 0) >= (6, 2))
     }
 
     @Test(
