@@ -68,7 +68,7 @@ check: lint test sim ## everything that CI does
 
 # The debug build is there much sooner, and `make quick` uses it as well.
 demo: deps ## three nodes, real documents, one node killed
-	@test -x .build/debug/grepvine || echo "This builds first, which takes about two minutes" \
+	@test -x .build/debug/grepvine || echo "This builds first, which takes about three minutes" \
 		"on two cores; the demo itself takes half a minute."
 	$(SWIFT) build $(BUILD_FLAGS) --product grepvine
 	GREPVINE_BINARY="$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)/grepvine" \
