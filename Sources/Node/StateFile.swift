@@ -46,7 +46,7 @@ final class StateFile {
         lock = open("\(directory)/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard lock >= 0 else { throw StateError.system("open", "\(directory)/lock") }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
-            close(lock)
+            // All properties are set, so `deinit` runs and closes the lock.
             throw StateError(
                 description: "\(directory) is in use by another process; a data directory belongs"
                     + " to one node")
