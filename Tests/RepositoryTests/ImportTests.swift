@@ -49,6 +49,12 @@ struct ImportTests {
         #expect(Repository.swiftFiles.flatMap(ImportGraph.violations) == [])
     }
 
+    @Test("the manifest treats warnings as errors")
+    func manifestIsStrict() throws {
+        let manifest = try #require(Repository.swiftFiles.first { $0.path == "Package.swift" })
+        #expect(manifest.tokens.contains { $0.isWord("treatAllWarnings") })
+    }
+
     @Test("the tools version lets others depend on a release although targets have unsafe flags")
     func manifestAllowsFlags() throws {
         let manifest = try #require(Repository.file("Package.swift"))
