@@ -69,7 +69,7 @@ extension Simulator {
     }
 
     func receive(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
-        trace.fold(bytes)
+        trace.fold(frames: bytes)
         if toCallee {
             receiveAtCallee(bytes, connection)
         } else {

@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
 
 /// What happened, as a hash that two runs of a seed must agree on and, when somebody wants to read
 /// it, as lines of text.
@@ -16,6 +18,28 @@ struct Trace {
     mutating func fold(_ bytes: [UInt8]) {
         fold(Mix.hash(bytes.span.bytes, seed: UInt64(bytes.count)))
     }
+
+    /// Hashes a run of frames. Only the header counts for a frame that can carry an error message,
+    /// so that rewording a message does not change the trace.
+    mutating func fold(frames bytes: [UInt8]) {
+        let decoder = FrameDecoder(limit: FrameHeader.longestFrame)
+        var rest = bytes[...]
+        while case .frame(let header, _, let length) = rest.withUnsafeBytes(decoder.decode) {
+            if Self.kindsWithMessages.contains(header.kind) {
+                for word in [UInt64(header.kind), header.requestID, header.epoch, header.clock] {
+                    fold(word)
+                }
+            } else {
+                fold(Array(rest.prefix(length)))
+            }
+            rest = rest.dropFirst(length)
+        }
+        fold(Array(rest))
+    }
+
+    private static let kindsWithMessages = [
+        FrameKind.refused.rawValue, PeerKind.operateReply.rawValue,
+    ]
 
     /// The text is made only when lines are kept.
     mutating func note(_ time: Int64, _ text: () -> String) {
