@@ -49,15 +49,15 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 let below: [Target.Dependency] = [
     "GrepvineDistCore", "GrepvineGossip", "GrepvineSearch", "GrepvineStorage", "GrepvineTransport",
 ]
-/// What `GrepvineNode` runs: searching, deciding, and talking to clients.
-let houses: [Target.Dependency] = ["GrepvineScan", "GrepvineEngine", "GrepvineFaces"]
+/// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
+let nodeModules: [Target.Dependency] = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
 
 let package = Package(
     name: "grepvine",
     platforms: [.macOS(.v15)],
     products: [
         .library(name: "GrepvineClient", targets: ["GrepvineClient"]),
-        .library(name: "GrepvineNode", targets: ["GrepvineNode"]),
+        .library(name: "GrepvineNode", targets: ["GrepvineServer"]),
         .executable(name: "grepvine", targets: ["grepvine"]),
         .executable(name: "grepvine-sim", targets: ["grepvine-sim"]),
     ],
@@ -75,13 +75,13 @@ let package = Package(
         library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"]),
         library("Scan", ["GrepvineDistCore", "GrepvineSearch", "GrepvineStorage"]),
         library("Engine", below + ["GrepvineScan", "CLua"], with: inlining),
-        library("Faces", below + ["GrepvineScan", "GrepvineEngine"], with: inlining),
-        library("Node", below + houses + ["CLinux", "COpenSSL"]),
-        library("Simulation", below + houses),
+        library("Frontends", below + ["GrepvineScan", "GrepvineEngine"], with: inlining),
+        library("Server", below + nodeModules + ["CLinux", "COpenSSL"]),
+        library("Simulation", below + nodeModules),
         // Mains.
         .executableTarget(
             name: "grepvine",
-            dependencies: below + houses + ["GrepvineClient", "GrepvineNode", "CLinux"],
+            dependencies: below + nodeModules + ["GrepvineClient", "GrepvineServer", "CLinux"],
             path: "Sources/grepvine", swiftSettings: common),
         .executableTarget(
             name: "grepvine-sim", dependencies: ["GrepvineSimulation", "GrepvineEngine"],
@@ -119,9 +119,9 @@ let package = Package(
         tests("Search", ["GrepvineSearch", "GrepvineDistCore"]),
         tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CLinux"]),
         tests("Transport", ["GrepvineTransport", "GrepvineDistCore", "CMsgpack", "CZlib"]),
-        tests("Node", below + houses + ["GrepvineNode"]),
+        tests("Node", below + nodeModules + ["GrepvineServer"]),
         tests(
-            "Client", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineNode"]),
+            "Client", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
         tests(
             "Simulation",
             [
@@ -134,7 +134,7 @@ let package = Package(
             "CommandLine",
             [
                 "grepvine", "GrepvineDistCore", "GrepvineGossip", "GrepvineSearch",
-                "GrepvineNode", "GrepvineClient", "GrepvineTransport",
+                "GrepvineServer", "GrepvineClient", "GrepvineTransport",
             ]),
     ],
     swiftLanguageModes: [.v6]

@@ -1,7 +1,7 @@
 // A node inside your own process, beside whatever else it does.
 
 import GrepvineClient
-import GrepvineNode
+import GrepvineServer
 
 // The defaults are those of `grepvine serve`, the memory limit of 1 GiB among them.
 var configuration = GrepvineServerConfiguration()

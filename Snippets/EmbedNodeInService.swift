@@ -1,6 +1,6 @@
 // A node that lives as long as a service does, and logs where the service logs.
 
-import GrepvineNode
+import GrepvineServer
 
 let server = try GrepvineServer(GrepvineServerConfiguration()) { event in
     if event.level != .debug { print(event) }

@@ -1,5 +1,5 @@
 import GrepvineClient
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 import Testing
 

@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineNode
+@testable import GrepvineServer
 
 /// Three real nodes in this process, on ports that the system chose.
 @Suite("Fan-out to real nodes", .timeLimit(.minutes(2)))

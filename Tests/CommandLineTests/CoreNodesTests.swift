@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineNode
+import GrepvineServer
 import Testing
 
 @testable import grepvine

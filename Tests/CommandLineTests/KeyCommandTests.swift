@@ -2,7 +2,7 @@ import Foundation
 import GrepvineEngine
 import Testing
 
-@testable import GrepvineNode
+@testable import GrepvineServer
 @testable import grepvine
 
 @Suite("Commands about keys, on a node")

@@ -1,4 +1,4 @@
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 
 @testable import grepvine

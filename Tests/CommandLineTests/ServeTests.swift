@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 import Testing
 

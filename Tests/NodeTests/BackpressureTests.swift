@@ -4,7 +4,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 /// Clients of one of two owners of everything. The other one answers when it is told to.
 @Suite("Large answers and commands")

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 /// Every command with words that other commands know: each is answered, whatever it makes of them.
 @Suite("Commands with any words")

@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 @Suite("Frames in which a client asks an owner many things")
 struct DirectClientTests {

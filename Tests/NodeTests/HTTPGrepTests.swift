@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 @Suite("Grep over HTTP")
 struct HTTPGrepTests {

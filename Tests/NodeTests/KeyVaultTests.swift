@@ -4,7 +4,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineNode
+@testable import GrepvineServer
 
 @Suite("Where the gossip keys are kept")
 struct KeyVaultTests {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineNode
+@testable import GrepvineServer
 
 #if canImport(Darwin)
     import Darwin

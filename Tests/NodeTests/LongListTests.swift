@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineFaces
+import GrepvineFrontends
 import GrepvineStorage
 import Testing
 

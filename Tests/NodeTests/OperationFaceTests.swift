@@ -2,7 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 /// Commands that read and write in one step, as a Redis client sees them on one node.
 @Suite("Atomic commands of the Redis face")

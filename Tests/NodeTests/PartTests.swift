@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 @Suite("A set of partitions")
 struct PartitionSetTests {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 @Suite("Publishing")
 struct PublishingTests {

@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 @Suite("What Redis's tools and libraries ask")
 struct RESPToolTests {

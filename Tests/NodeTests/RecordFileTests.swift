@@ -3,7 +3,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@testable import GrepvineNode
+@testable import GrepvineServer
 
 @Suite("Files of records are as docs/storage.md has them")
 struct RecordFileTests {

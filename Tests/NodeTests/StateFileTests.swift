@@ -3,7 +3,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
-@testable import GrepvineNode
+@testable import GrepvineServer
 
 @Suite("What a node remembers between starts")
 struct StateFileTests {

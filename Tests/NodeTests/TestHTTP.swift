@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 
 /// An HTTP client's connection to a test node. What the node answers waits until it is taken.
 final class TestHTTP {

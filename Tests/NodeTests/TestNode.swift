@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 @testable import GrepvineEngine
-@testable import GrepvineFaces
+@testable import GrepvineFrontends
 @testable import GrepvineScan
 
 /// One node without a world: time moves by hand, and what it wants lies in `node.effects`.

@@ -8,7 +8,7 @@ enum ImportGraph {
     private static let core: Set = ["GrepvineDistCore"]
     private static let below = core.union(pure).union(edges)
     /// What `Node` runs: in this order they know one another.
-    private static let houses: Set = ["GrepvineScan", "GrepvineEngine", "GrepvineFaces"]
+    private static let nodeModules: Set = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
 
     static let allowed: [String: Set<String>] = [
         "DistCore": [],
@@ -22,11 +22,11 @@ enum ImportGraph {
         ]),
         "Scan": core.union(["GrepvineSearch", "GrepvineStorage"]),
         "Engine": below.union(["GrepvineScan", "CLua"]),
-        "Faces": below.union(["GrepvineScan", "GrepvineEngine"]),
-        "Node": below.union(system).union(houses).union(["COpenSSL", "Dispatch"]),
-        "Simulation": below.union(houses),
-        "grepvine": below.union(system).union(houses)
-            .union(["GrepvineClient", "GrepvineNode", "Foundation", "FoundationEssentials"]),
+        "Frontends": below.union(["GrepvineScan", "GrepvineEngine"]),
+        "Server": below.union(system).union(nodeModules).union(["COpenSSL", "Dispatch"]),
+        "Simulation": below.union(nodeModules),
+        "grepvine": below.union(system).union(nodeModules)
+            .union(["GrepvineClient", "GrepvineServer", "Foundation", "FoundationEssentials"]),
         "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineEngine", "Glibc", "Darwin"]),
     ]
 
@@ -66,9 +66,10 @@ struct ImportTests {
         "the check finds imports that point up or sideways",
         arguments: [
             ("DistCore", "GrepvineGossip"), ("Gossip", "GrepvineSearch"),
-            ("Storage", "GrepvineTransport"), ("Transport", "GrepvineNode"),
-            ("Client", "GrepvineNode"), ("Node", "GrepvineClient"), ("Search", "Foundation"),
-            ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFaces"), ("Faces", "GrepvineNode"),
+            ("Storage", "GrepvineTransport"), ("Transport", "GrepvineServer"),
+            ("Client", "GrepvineServer"), ("Server", "GrepvineClient"), ("Search", "Foundation"),
+            ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
+            ("Frontends", "GrepvineServer"),
             ("Simulation", "Glibc"), ("Helpers", "GrepvineDistCore"),
         ])
     func findsPlanted(_ folder: String, _ module: String) {

@@ -46,8 +46,8 @@ struct PurityTests {
     @Test("the check covers what a node decides but not what runs it")
     func coversTheNode() {
         #expect(Purity.covers("Sources/Engine/Node.swift"))
-        #expect(Purity.covers("Sources/Faces/RPCSession.swift"))
-        #expect(!Purity.covers("Sources/Node/Server.swift"))
+        #expect(Purity.covers("Sources/Frontends/RPCSession.swift"))
+        #expect(!Purity.covers("Sources/Server/Server.swift"))
         #expect(!Purity.covers("Sources/Transport/Frame.swift"))
     }
 }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineFaces
+import GrepvineFrontends
 import GrepvineTransport
 
 /// Connections as the server's runtime keeps them, with its own sessions at both ends.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineFaces
+import GrepvineFrontends
 import GrepvineSearch
 
 /// A whole cluster on one thread: the same `Node` values that servers run, driven by virtual time,

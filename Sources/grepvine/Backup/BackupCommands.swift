@@ -1,6 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 
 extension Command {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 
 /// Gossip keys as people give them: in a setting, in a file, or as a word that names a file.

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 
 extension Command {

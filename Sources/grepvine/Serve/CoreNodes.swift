@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineNode
+import GrepvineServer
 import GrepvineTransport
 
 /// `serve --cores N`: as many nodes in one process, a thread each. They share a host label, so that

@@ -1,7 +1,7 @@
 import CLinux
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineNode
+import GrepvineServer
 
 extension Command {
     static let serve = Command(

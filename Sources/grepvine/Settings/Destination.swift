@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineNode
+import GrepvineServer
 
 /// Where the value of a setting goes in the configuration of a node. The default comes from there,
 /// too, so that it is written once.

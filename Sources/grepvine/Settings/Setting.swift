@@ -1,4 +1,4 @@
-import GrepvineNode
+import GrepvineServer
 
 /// One thing that can be set, declared once: its flag, environment name, key, kind, default and
 /// help all come from here, and so does `config show`.

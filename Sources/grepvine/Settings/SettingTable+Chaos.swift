@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineNode
+import GrepvineServer
 
 /// Faults on purpose: whether a node lets itself be told, and what it is told.
 extension Setting {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineNode
+import GrepvineServer
 
 /// The pace of the membership protocol. `gossip.preset` sets all of it; each may be set alone. All
 /// nodes of a cluster should run the same.

@@ -1,4 +1,4 @@
-import GrepvineNode
+import GrepvineServer
 
 /// How owners keep the same.
 extension Setting {

@@ -1,4 +1,4 @@
-import GrepvineNode
+import GrepvineServer
 
 /// Every setting of every command. Order here is the order in help and in `config show`.
 extension Setting {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineFaces
+import GrepvineFrontends
 import GrepvineTransport
 
 /// The connections that this node makes to its peers, one each, made again for as long as the

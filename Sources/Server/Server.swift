@@ -1,7 +1,7 @@
 import CLinux
 public import GrepvineDistCore
 public import GrepvineEngine
-import GrepvineFaces
+import GrepvineFrontends
 import GrepvineGossip
 import GrepvineScan
 import GrepvineStorage

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineFaces
+import GrepvineFrontends
 import GrepvineStorage
 import GrepvineTransport
 
