@@ -39,10 +39,12 @@ func library(
 
 /// Tests are not optimised in any build: what takes their time is in the libraries, and compiling
 /// them would take three times as long.
+let unoptimised = common + [.unsafeFlags(["-Onone"])]
+
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .testTarget(
         name: "\(name)Tests", dependencies: dependencies, path: "Tests/\(name)Tests",
-        swiftSettings: common + [.unsafeFlags(["-Onone"])])
+        swiftSettings: unoptimised)
 }
 
 /// What all that belongs to a node stands on.
@@ -113,13 +115,20 @@ let package = Package(
         .target(
             name: "CMsgpack", dependencies: ["CMsgpackOld", "CMsgpackNew"],
             path: "Sources/CMsgpack"),
-        // Tests mirror Sources; those of the node are also for what it runs.
+        // Tests mirror Sources.
         tests("DistCore", ["GrepvineDistCore"]),
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
         tests("Search", ["GrepvineSearch", "GrepvineDistCore"]),
         tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CLinux"]),
         tests("Transport", ["GrepvineTransport", "GrepvineDistCore", "CMsgpack", "CZlib"]),
-        tests("Node", below + nodeModules + ["GrepvineServer"]),
+        // Shared fixtures. Only a test target may use `@testable import` in every kind of build.
+        .testTarget(
+            name: "NodeTestSupport", dependencies: below + nodeModules,
+            path: "Tests/NodeTestSupport", swiftSettings: unoptimised),
+        tests("Scan", below + nodeModules + ["NodeTestSupport"]),
+        tests("Engine", below + nodeModules + ["NodeTestSupport"]),
+        tests("Frontends", below + nodeModules + ["NodeTestSupport"]),
+        tests("Server", below + nodeModules + ["NodeTestSupport", "GrepvineServer"]),
         tests(
             "Client", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
         tests(

@@ -1,0 +1,31 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+@Suite("Comparing clocks")
+struct ClockTests {
+    @Test("an answer counts for the question that it was given to, however late it comes (V3)")
+    func lateAnswer() {
+        let test = TestNode()
+        let peer = NodeID(high: 2, low: 1)
+        let early = ClockReplyMessage(
+            ClusterTime.Reading(wall: test.now.wall, believed: test.now.wall))
+        func answer(to number: UInt64) -> Duration? {
+            test.change {
+                $0.clocks.onClockReply(
+                    early, to: number, stamp: HybridClock(rawValue: 0), from: peer, &$0.ground)
+                return $0.ground.time.error(of: peer)
+            }
+        }
+        test.change { $0.clocks.ask(of: peer, &$0.ground) }
+        let first = test.change { $0.clocks.asked[peer]?.last?.number ?? 0 }
+        test.advance(.seconds(3))
+        test.change { $0.clocks.ask(of: peer, &$0.ground) }
+        #expect(answer(to: first) == nil, "too late to tell the time")
+        let second = test.change { $0.clocks.asked[peer]?.last?.number ?? 0 }
+        #expect(answer(to: second)?.wholeMilliseconds == -3000)
+    }
+}

@@ -1,0 +1,95 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+@Suite("Writes that an owner may have missed (G2)")
+struct MissedWritesTests {
+    private static let partition = Partition(number: 7)
+    private static let others = (2...5).map { NodeID(high: UInt64($0), low: 1) }
+
+    private static func instant(_ seconds: Int64) -> Instant {
+        Instant(nanoseconds: seconds * 1_000_000_000)
+    }
+
+    /// One owner among three.
+    private static func member() -> TestNode {
+        let test = TestNode(id: NodeID(high: 1, low: 1))
+        let members = (1...3).map { number in
+            Member(
+                id: NodeID(high: UInt64(number), low: 1), name: "n\(number)",
+                address: Address(host: "h\(number)", port: 1), bootEpoch: 7)
+        }
+        test.node.ground.topology = Topology(
+            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
+            members: members,
+            ownerTable: (0..<Partition.count).flatMap { _ in [0, 1, 2] as [UInt16] })
+        test.node.ground.isSoleOwner = false
+        return test
+    }
+
+    @Test("are over when as many owners as needed held the same later")
+    func confirmed() {
+        var missed = MissedWrites()
+        missed.note(Self.partition, before: Self.instant(5))
+        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(4), needed: 1)
+        #expect(missed.contains(Self.partition), "that was before")
+        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(5), needed: 2)
+        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(6), needed: 2)
+        #expect(missed.contains(Self.partition), "one is not two")
+        missed.note(Self.partition, before: Self.instant(7))
+        missed.confirm(Self.partition, by: Self.others[1], at: Self.instant(7), needed: 2)
+        #expect(missed.contains(Self.partition), "more was missed since the first one said so")
+        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(8), needed: 2)
+        #expect(missed.count == 0)
+    }
+
+    @Test("are compared for ever more rarely, and soon again when there is news")
+    func pace() {
+        var missed = MissedWrites()
+        var comparisons = missed.takeComparison(now: Self.instant(1)) ? 100 : 0
+        missed.note(Self.partition, before: Self.instant(1))
+        for second in 1...100 as ClosedRange<Int64> {
+            comparisons += missed.takeComparison(now: Self.instant(second)) ? 1 : 0
+        }
+        #expect((6...10).contains(comparisons))
+        missed.compareSoon()
+        let isSoon = missed.takeComparison(now: Self.instant(101))
+        #expect(isSoon)
+    }
+
+    @Test("may be any while a majority of the other owners is out of sight")
+    func isolated() {
+        let test = Self.member()
+        test.node.ground.updatePeers()
+        let others = (2...3).map { NodeID(high: UInt64($0), low: 1) }
+        for other in others { test.node.handle(.linkUp(other), at: test.now) }
+        test.advance(.milliseconds(300))
+        #expect(test.node.ground.missed.count == 0)
+        test.node.handle(.linkDown(others[0]), at: test.now)
+        test.advance(.seconds(2))
+        #expect(test.node.ground.missed.count == 0, "two of three are a quorum")
+        test.node.handle(.linkDown(others[1]), at: test.now)
+        test.advance(.seconds(2))
+        #expect(test.node.ground.missed.count == Partition.count)
+    }
+
+    @Test("may be any once a node stood still, whoever notices first")
+    func stopped() {
+        for isRuntime in [true, false] {
+            let test = Self.member()
+            var now = test.now
+            func missed(after time: Duration) -> Int {
+                now = Moment(instant: now.instant + time, wall: now.wall + time)
+                if isRuntime { _ = test.node.moment(now) }
+                test.node.handle(.wake, at: now)
+                return test.node.ground.missed.count
+            }
+            #expect(missed(after: .milliseconds(400)) == 0)
+            #expect(missed(after: .milliseconds(600)) == Partition.count)
+            let complaint = test.node.condition.complaint
+            #expect(complaint != nil, "and `grepvine status` tells")
+        }
+    }
+}

@@ -1,0 +1,148 @@
+import Glibc
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+/// What thousands of operations wait for may end in one event. Whoever ends them goes through them
+/// in a loop: one that called itself for each would need a deep stack, and these have a quarter of
+/// a megabyte. Past it the process dies.
+@Suite("Thousands that end at once")
+struct StackTests {
+    private static let other = NodeID(high: 2, low: 2)
+    private static let count: UInt64 = 4000
+
+    /// Two owners of everything, the other one connected.
+    private final class Pair: @unchecked Sendable {
+        // Sendable: the thread that runs a test has it alone.
+        let test = TestNode { $0.replicas = 2 }
+
+        init() {
+            let members = [test.node.id, other].map { id in
+                Member(id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1))
+            }
+            test.node.ground.topology = Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
+                members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
+            test.node.ground.isSoleOwner = false
+            test.node.ground.updatePeers()
+            test.node.handle(.linkUp(other), at: test.now)
+            _ = sent()
+        }
+
+        /// What was sent to the other owner since the last call: kind and number.
+        func sent() -> [(kind: FrameKind?, number: UInt64)] {
+            var found: [(FrameKind?, UInt64)] = []
+            for peer in test.node.peers.all {
+                peer.outbox.drain { bytes in
+                    var rest = bytes
+                    while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
+                        found.append((FrameKind(rawValue: header.kind), header.requestID))
+                        rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+                    }
+                }
+            }
+            return found
+        }
+
+        /// Each on a connection of its own, so that none waits for another.
+        func ask(_ request: Request, _ number: UInt64) {
+            let id = RequestID(session: number, number: number)
+            test.node.handle(.request(request, id, deadline: nil), at: test.now)
+        }
+
+        func answer(_ kind: FrameKind, _ number: UInt64, _ body: [UInt8]) {
+            let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: 1)
+            body.withUnsafeBytes {
+                test.node.handle(.frame(header, body: $0, from: other), at: test.now)
+            }
+        }
+
+        var replies: Int {
+            test.effects.count { if case .reply = $0 { true } else { false } }
+        }
+    }
+
+    /// Runs `body` on a thread with a small stack.
+    private func onSmallStack(_ body: @escaping (Pair) -> Void) throws {
+        var attributes = pthread_attr_t()
+        pthread_attr_init(&attributes)
+        defer { pthread_attr_destroy(&attributes) }
+        try #require(pthread_attr_setstacksize(&attributes, 256 << 10) == 0)
+        var thread = pthread_t()
+        let argument = Unmanaged.passRetained(Body(body))
+        let code = pthread_create(
+            &thread, &attributes,
+            { argument in
+                Unmanaged<Body>.fromOpaque(argument!).takeRetainedValue().run(Pair())
+                return nil
+            }, argument.toOpaque())
+        try #require(code == 0)
+        pthread_join(thread, nil)
+    }
+
+    private final class Body {
+        let run: (Pair) -> Void
+
+        init(_ run: @escaping (Pair) -> Void) { self.run = run }
+    }
+
+    @Test("writes and reads, when the connection to an owner breaks")
+    func brokenLink() throws {
+        try onSmallStack { pair in
+            for number in 0..<Self.count {
+                let key = Key("k\(number)")
+                pair.ask(.set(key, value: [1], .bytes, .never, .quorum), number * 2)
+                pair.ask(.get(key, .quorum), number * 2 + 1)
+            }
+            #expect(pair.replies == 0)
+            pair.test.node.handle(.linkDown(Self.other), at: pair.test.now)
+            #expect(pair.replies == 2 * Int(Self.count))
+        }
+    }
+
+    @Test("reads that wait for one repair, when it is done or fails", arguments: [true, false])
+    func sharedRepair(isDone: Bool) throws {
+        try onSmallStack { pair in
+            let record = Record(
+                key: "k", version: Version(clock: HybridClock(TestNode.start), origin: 5),
+                value: [7])
+            _ = pair.test.node.ground.merge(record.encoded(), expected: nil)
+            for number in 0..<Self.count { pair.ask(.get("k", .quorum), number) }
+            let absent = ReadReplyMessage(.absent()).encoded()
+            for question in pair.sent() where question.kind == .read {
+                pair.answer(.readReply, question.number, absent)
+            }
+            let repairs = pair.sent().filter { $0.kind == .write }
+            #expect(repairs.count == 1 && pair.replies == 0)
+            let reply: WriteCoordinator.Reply = isDone ? .accepted : .refused(.tooLarge)
+            for repair in repairs {
+                pair.answer(.writeReply, repair.number, WriteReplyMessage(reply).encoded())
+            }
+            #expect(pair.replies == Int(Self.count))
+        }
+    }
+
+    @Test("hints, when their owner takes them")
+    func hints() throws {
+        try onSmallStack { pair in
+            pair.test.node.handle(.linkDown(Self.other), at: pair.test.now)
+            for number in 0..<Self.count {
+                pair.ask(.set(Key("k\(number)"), value: [1], .bytes, .never, .one), number)
+            }
+            #expect(pair.test.node.pendingWork.hints == Int(Self.count))
+            pair.test.node.handle(.linkUp(Self.other), at: pair.test.now)
+            let accepted = WriteReplyMessage(.accepted).encoded()
+            var rounds = 0
+            while pair.test.node.pendingWork.hints > 0, rounds < 1000 {
+                rounds += 1
+                for write in pair.sent() where write.kind == .write {
+                    pair.answer(.writeReply, write.number, accepted)
+                }
+            }
+            #expect(pair.test.node.pendingWork.hints == 0)
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+@Suite("What a node tells while it cannot serve")
+struct WaitingTests {
+    private static let seed = Address(host: "127.0.0.1", port: 1)
+
+    @Test("every half minute the log says what is waited for, and why seeds say nothing")
+    func seeds() {
+        let test = TestNode {
+            $0.seeds = [Self.seed]
+            $0.expected = 3
+        }
+        func asked() -> Int {
+            test.effects.count { if case .inquire([Self.seed]) = $0 { true } else { false } }
+        }
+        test.advance(.seconds(9))
+        #expect(asked() == 0)
+        test.advance(.seconds(62))
+        #expect(asked() == 3)
+        test.node.effects = []
+        let finding = SeedFinding(seed: Self.seed, text: "connection refused")
+        test.node.handle(.inquired([finding]), at: test.now)
+        let event = Self.logged(test).first
+        #expect(event?.level == .warning)
+        #expect(event?.name == "no-seed-answers")
+        #expect(event?.fields.last == .init(name: "127.0.0.1:1", value: "connection refused"))
+        #expect(test.unreadiness?.contains("127.0.0.1:1: connection refused") == true)
+    }
+
+    @Test(
+        "a member is ready while most of those with whom it shares partitions can be reached",
+        arguments: [2, 3, 5])
+    func quorum(_ count: Int) throws {
+        let test = try Self.member(of: count, bootEpoch: 7)
+        let most = count / 2 + 1
+        for number in 2...count {
+            #expect(
+                test.unreadiness?.contains("reaches \(number - 1) of the \(count) owners") == true)
+            test.node.handle(.linkUp(Self.id(number)), at: test.now)
+            if number == most { break }
+        }
+        #expect(test.unreadiness == nil)
+        test.node.handle(.linkDown(Self.id(2)), at: test.now)
+        #expect(test.unreadiness?.contains("missing n2") == true)
+    }
+
+    @Test(
+        "a node whose owners were all started anew says that there was nothing to recover (R5)",
+        arguments: [true, false])
+    func nothingKept(areOthersRecovering: Bool) throws {
+        let test = try Self.member(of: 3, bootEpoch: 6)
+        for number in 2...3 { test.node.handle(.linkUp(Self.id(number)), at: test.now) }
+        for _ in 0..<200 where test.node.ground.unsynced > 0 {
+            for _ in 0..<40 { Self.answerPulls(of: test, isRecovering: areOthersRecovering) }
+            test.advance(.milliseconds(100))
+        }
+        #expect(test.node.ground.unsynced == 0)
+        let event = Self.logged(test).first { $0.name == "recovery-finished" }
+        #expect(event?.level == (areOthersRecovering ? .warning : .info))
+        #expect(event?.fields.first == .init(name: "documents", value: 0))
+        #expect(event?.fields.contains { $0.name == "hint" } == areOthersRecovering)
+    }
+
+    @Test("a peer in trouble has one line a minute, which counts those that were kept back")
+    func limited() throws {
+        let test = try Self.member(of: 3, bootEpoch: 7)
+        test.node.effects = []
+        for _ in 0..<130 {
+            test.node.ground.warn(of: Trouble(peer: Self.id(2), name: "peer-slow"))
+            test.advance(.seconds(1))
+        }
+        let lines = Self.logged(test).filter { $0.name == "peer-slow" }
+        #expect(lines.count == 3)
+        #expect(lines.last?.fields.last == .init(name: "again", value: 59))
+    }
+
+    private static func id(_ number: Int) -> NodeID { NodeID(high: UInt64(number), low: 1) }
+
+    private static func logged(_ test: TestNode) -> [LogEvent] {
+        test.effects.compactMap { if case .log(let event) = $0 { event } else { nil } }
+    }
+
+    /// A node that has taken over a topology, which knows it by this boot epoch.
+    private static func member(of count: Int, bootEpoch: UInt64) throws -> TestNode {
+        let test = TestNode { $0.seeds = [seed] }
+        let members = (1...count).map { number in
+            Member(
+                id: id(number), name: "n\(number)",
+                address: Address(host: "10.0.0.\(number)", port: 7946), bootEpoch: bootEpoch)
+        }
+        let topology = Topology.forming(
+            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3)
+        test.learnTime()
+        test.node.adopt(topology)
+        try #require(test.topology == topology)
+        return test
+    }
+
+    /// Every owner that is asked for a partition holds nothing of it.
+    private static func answerPulls(of test: TestNode, isRecovering: Bool) {
+        var pulls: [(NodeID, UInt64)] = []
+        for peer in test.node.peers.all {
+            peer.outbox.drain { bytes in
+                var rest = bytes
+                while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
+                    if header.kind == PeerKind.pull.rawValue {
+                        pulls.append((peer.id, header.requestID))
+                    }
+                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+                }
+            }
+        }
+        for (peer, request) in pulls {
+            let header = FrameHeader(kind: PeerKind.pullReply.rawValue, requestID: request)
+            PullReplyMessage(.equal, isRecovering: isRecovering, mark: .none).encoded()
+                .withUnsafeBytes {
+                    test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
+                }
+        }
+    }
+}

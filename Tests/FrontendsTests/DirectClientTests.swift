@@ -1,0 +1,84 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineFrontends
+@testable import NodeTestSupport
+
+@Suite("Frames in which a client asks an owner many things")
+struct DirectClientTests {
+    /// A client's connection to a node, after the greeting.
+    private final class Caller {
+        let test = TestNode()
+        var session = RPCSession(id: 9, address: "test")
+
+        init() { _ = send(.hello, Hello(role: .client, cluster: "", name: "test").encoded()) }
+
+        /// What the node answers, in the portions after which it waits for the client to read.
+        func send(_ kind: FrameKind, _ body: [UInt8]) -> [[UInt8]] {
+            var input = IOBuffer()
+            input.appendFrame(FrameHeader(kind: kind.rawValue, requestID: 0), body: body)
+            var portions: [[UInt8]] = []
+            while !input.isEmpty, session.wantsInput, portions.count < 100 {
+                var output = IOBuffer()
+                session.receive(&input, node: &test.node, output: &output)
+                portions.append(output.bytes)
+            }
+            return portions
+        }
+    }
+
+    private static func record(bytes: Int) -> [UInt8] {
+        let version = Version(clock: HybridClock(TestNode.start), origin: 2)
+        return Record(key: "k", version: version, value: Array(repeating: 7, count: bytes))
+            .encoded()
+    }
+
+    /// The same item so many times, with ids from 0.
+    private static func batch(_ item: [UInt8], count: Int) -> [UInt8] {
+        (0..<count).flatMap { [UInt8($0), 0, 0, 0, 0, 0, 0, 0] + item }
+    }
+
+    private static let key: [UInt8] = [1, 0, UInt8(ascii: "k")]
+
+    @Test(
+        "long answers come a megabyte at a time, each of them once (W6)",
+        arguments: [60_000, 200_000])
+    func pauses(_ size: Int) {
+        let caller = Caller()
+        _ = caller.send(.writes, Self.batch(Self.record(bytes: size), count: 1))
+        let portions = caller.send(.gets, Self.batch(Self.key, count: 64))
+        #expect(portions.map(\.count).max() ?? 0 < 1_300_000)
+        var ids: [UInt64] = []
+        for portion in portions {
+            portion.withUnsafeBytes { bytes in
+                var rest = bytes
+                let decoder = FrameDecoder(limit: ClientBatch.longestReply)
+                while case .frame(let header, let body, let length) = decoder.decode(rest) {
+                    var reader = BatchReader(body)
+                    if header.kind == FrameKind.readReply.rawValue {
+                        ids.append(header.requestID)
+                    } else {
+                        while let (id, _) = reader.nextRecord() { ids.append(id) }
+                    }
+                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+                }
+            }
+        }
+        #expect(ids == Array(0..<64))
+        #expect(caller.test.metrics.hits == 64)
+    }
+
+    @Test(
+        "too many items, or one that is cut short, end the connection before anything is done",
+        arguments: [FrameKind.writes, .reads, .gets])
+    func refused(_ kind: FrameKind) {
+        let item = kind == .writes ? Self.record(bytes: 3) : Self.key
+        for body in [Self.batch(item, count: 65), Self.batch(item, count: 2).dropLast()] {
+            let caller = Caller()
+            #expect(caller.send(kind, body) == [[]])
+            #expect(caller.session.state == .over && caller.test.metrics.requests == 0)
+        }
+    }
+}
