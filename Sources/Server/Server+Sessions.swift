@@ -12,7 +12,7 @@ extension Server {
             let isRedis = listener === listeners.resp
             let connection = Connection(
                 accepted,
-                inputLimit: isRedis ? RESPSession.longestInput : FrameHeader.longestFrame * 2,
+                inputLimit: isRedis ? RedisConnection.longestInput : FrameHeader.longestFrame * 2,
                 outputLimit: configuration.node.limits.outputBytes)
             let session = make(connection)
             if clientCount >= clientLimit { takeSparePlace(session) }
@@ -68,7 +68,7 @@ extension Server {
     }
 
     func respSession(_ connection: Connection) -> Session {
-        let session = RESPSession(
+        let session = RedisConnection(
             id: nextSessionID(), address: connection.peer.description,
             limits: configuration.node.limits, log: commandLog, now: now)
         session.ownAddress = "\(configuration.node.address.host):\(configuration.node.respPort)"

@@ -8,7 +8,7 @@ import GrepvineTransport
 final class Session {
     // The server's thread is the only user, and checks of exclusive access would cost some percent.
     /// Which front end the connection has: exactly one of the four below is there.
-    @exclusivity(unchecked) private var resp: RESPSession?
+    @exclusivity(unchecked) private var resp: RedisConnection?
     @exclusivity(unchecked) private var rpc: RPCSession?
     @exclusivity(unchecked) private var http: HTTPSession?
     @exclusivity(unchecked) private(set) var link: LinkSession?
@@ -51,7 +51,7 @@ final class Session {
     /// Since when output waits for the peer, and the `progress` by then.
     @exclusivity(unchecked) var stalled: (since: Instant, bytes: UInt64)?
 
-    init(_ connection: Connection, resp: RESPSession) {
+    init(_ connection: Connection, resp: RedisConnection) {
         (id, self.connection, self.resp) = (resp.id, connection, resp)
     }
 
@@ -162,7 +162,7 @@ final class Session {
 
     /// Whether the front end takes more input now.
     var wantsInput: Bool {
-        if isEnding || connection.output.count >= RESPSession.pauseOutput { return false }
+        if isEnding || connection.output.count >= RedisConnection.pauseOutput { return false }
         return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
     }
 
@@ -177,7 +177,7 @@ final class Session {
     /// The client takes its answers more slowly than it asks. It may be one that sends a whole
     /// pipeline before it reads anything, as many libraries do.
     var isUnread: Bool {
-        resp != nil && !isEnding && connection.output.count >= RESPSession.pauseOutput
+        resp != nil && !isEnding && connection.output.count >= RedisConnection.pauseOutput
     }
 
     /// Bytes that moved since the connection was there, for who asks whether it is alive.

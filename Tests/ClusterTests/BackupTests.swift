@@ -16,7 +16,7 @@ extension ClusterTests {
         }
 
         /// Some of everything.
-        private static func fill(_ face: RedisConnection) throws {
+        private static func fill(_ face: RedisTestClient) throws {
             for number in 0..<500 {
                 try #require(try face.call("SET", "key:\(number)", "value \(number)") == .ok)
             }
@@ -36,7 +36,7 @@ extension ClusterTests {
             _ = try face.call("RPUSH", "queue", "last")
         }
 
-        private static func check(_ face: RedisConnection) throws {
+        private static func check(_ face: RedisTestClient) throws {
             for number in 0..<500 {
                 try #require(try face.call("GET", "key:\(number)").text == "value \(number)")
             }

@@ -46,7 +46,7 @@ extension ClusterTests {
         private static func write(_ cluster: ProcessCluster, _ keys: Range<Int>) throws -> Int {
             let face = try cluster.redis(0)
             try face.socket.write(
-                keys.flatMap { RedisConnection.command(["SET", "k:\($0)", "v\($0)"]) })
+                keys.flatMap { RedisTestClient.command(["SET", "k:\($0)", "v\($0)"]) })
             return try keys.count { _ in try face.reply() != .ok }
         }
 
@@ -56,7 +56,7 @@ extension ClusterTests {
         ) throws {
             let face = try cluster.redis(index)
             try #require(try face.call("CONSISTENCY", level) == .ok)
-            try face.socket.write(keys.flatMap { RedisConnection.command(["GET", "k:\($0)"]) })
+            try face.socket.write(keys.flatMap { RedisTestClient.command(["GET", "k:\($0)"]) })
             for key in keys {
                 let found = try face.reply()
                 try #require(found.text == "v\(key)", "\(key): \(found)")

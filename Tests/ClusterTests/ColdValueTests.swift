@@ -27,7 +27,7 @@ extension ClusterTests {
                 for start in stride(from: 0, to: count, by: 100) {
                     for number in start..<start + 100 {
                         try client.socket.write(
-                            RedisConnection.command(["SET", key(number), value(number)]))
+                            RedisTestClient.command(["SET", key(number), value(number)]))
                     }
                     for _ in 0..<100 { try #require(try client.reply() == .ok) }
                 }

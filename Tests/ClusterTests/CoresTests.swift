@@ -33,12 +33,12 @@ extension ClusterTests {
             }
             /// Asks the first core, and the other one when that is told.
             func call(_ words: String...) throws -> (RESPValue, hasMoved: Bool) {
-                let reply = try RedisConnection(port: ports[2]).call(words)
+                let reply = try RedisTestClient(port: ports[2]).call(words)
                 guard case .error(let text) = reply, text.hasPrefix("MOVED ") else {
                     return (reply, false)
                 }
                 try #require(text.hasSuffix("127.0.0.1:\(ports[3])"))
-                return (try RedisConnection(port: ports[3]).call(words), true)
+                return (try RedisTestClient(port: ports[3]).call(words), true)
             }
             try await whileRunning {
                 var moved = 0

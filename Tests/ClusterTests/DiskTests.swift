@@ -69,7 +69,7 @@ extension ClusterTests {
                     // Written, but nobody waits for the answers.
                     for number in 0..<50 {
                         try client.socket.write(
-                            RedisConnection.command(["SET", "late:\(number)", "x"]))
+                            RedisTestClient.command(["SET", "late:\(number)", "x"]))
                     }
                     try await Self.blackOut(cluster)
                     for index in 0..<3 {
@@ -122,7 +122,7 @@ extension ClusterTests {
                     let (waiting, pushing) = (try cluster.redis(0), try cluster.redis(2))
                     let end = ContinuousClock.now + .milliseconds(700)
                     while ContinuousClock.now < end {
-                        try waiting.socket.write(RedisConnection.command(["BLPOP", "jobs", "5"]))
+                        try waiting.socket.write(RedisTestClient.command(["BLPOP", "jobs", "5"]))
                         let length = try pushing.call("RPUSH", "jobs", "job")
                         try #require(length.integer != nil, "\(length)")
                         let job = RESPValue.array([

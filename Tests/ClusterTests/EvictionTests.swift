@@ -25,7 +25,7 @@ extension ClusterTests {
                 let face = faces[first / 100 % 3]
                 let batch = first..<min(first + 100, keys.upperBound)
                 try face.socket.write(
-                    batch.flatMap { RedisConnection.command(["SET", "k\($0)", value]) })
+                    batch.flatMap { RedisTestClient.command(["SET", "k\($0)", value]) })
                 for key in batch { try #require(try face.reply() == .ok, "SET k\(key)") }
                 guard first / 100 % 5 == 0 else { continue }
                 for index in 0..<3 {

@@ -51,7 +51,7 @@ extension ClusterTests {
             try await ProcessCluster.run { cluster in
                 let faces = try (0..<3).map { try cluster.redis($0) }
                 let writes = (0..<3000).flatMap {
-                    RedisConnection.command(["SET", "key:\($0 % 1000)", "value"])
+                    RedisTestClient.command(["SET", "key:\($0 % 1000)", "value"])
                 }
                 for face in faces { try face.socket.write(writes) }
                 for face in faces {

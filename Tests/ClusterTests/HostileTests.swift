@@ -51,7 +51,7 @@ extension ClusterTests {
                 let value = String(repeating: "v", count: 4 << 20)
                 try #require(try face.call("SET", "big", value) == .ok)
                 let before = try cluster.process(0).residentBytes
-                let get = RedisConnection.command(["GET", "big"])
+                let get = RedisTestClient.command(["GET", "big"])
                 let greedy = try TCPSocket(port: cluster.plans[0].respPort, receiveBuffer: 4096)
                 try greedy.write(Array(repeating: get, count: 1000).flatMap { $0 })
                 try await eventually("the node cut it off", within: .seconds(15)) {
@@ -62,7 +62,7 @@ extension ClusterTests {
                 // The same in one command.
                 let many = try TCPSocket(port: cluster.plans[0].respPort, receiveBuffer: 4096)
                 try many.write(
-                    RedisConnection.command(["MGET"] + Array(repeating: "big", count: 500)))
+                    RedisTestClient.command(["MGET"] + Array(repeating: "big", count: 500)))
                 try await eventually("the node cut it off, too", within: .seconds(15)) {
                     try #require(try cluster.process(0).residentBytes - before < Self.mostBytes)
                     return try Self.isGone(many, cluster, count: 2)
@@ -95,7 +95,7 @@ extension ClusterTests {
                 let face = try cluster.redis(0)
                 let value = String(repeating: "v", count: 1 << 20)
                 try #require(try face.call("SET", "big", value) == .ok)
-                let get = RedisConnection.command(["GET", "big"])
+                let get = RedisTestClient.command(["GET", "big"])
                 let inline = Array("PING \"a  b\"\r\n".utf8)
                 let flood = (0..<100).flatMap { _ in get + inline }
                 try face.socket.write(flood)

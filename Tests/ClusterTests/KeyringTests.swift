@@ -113,7 +113,7 @@ extension ClusterTests {
             let ports = cluster.plans.map(\.respPort)
             let load = Task.detached {
                 var count = 0
-                let faces = try ports.map { try RedisConnection(port: $0) }
+                let faces = try ports.map { try RedisTestClient(port: $0) }
                 while !Task.isCancelled {
                     let (key, value) = ("k\(count % 50)", "v\(count)")
                     guard try faces[count % 3].call("SET", key, value) == .ok,

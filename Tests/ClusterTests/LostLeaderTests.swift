@@ -14,9 +14,9 @@ extension ClusterTests {
                 for face in faces {
                     var commands: [UInt8] = []
                     for key in 0..<keys {
-                        commands += RedisConnection.command(["INCR", "count:\(key)"])
-                        commands += RedisConnection.command(["LPUSH", "list:\(key)", "new"])
-                        commands += RedisConnection.command(["RPOP", "list:\(key)"])
+                        commands += RedisTestClient.command(["INCR", "count:\(key)"])
+                        commands += RedisTestClient.command(["LPUSH", "list:\(key)", "new"])
+                        commands += RedisTestClient.command(["RPOP", "list:\(key)"])
                     }
                     try face.socket.write(commands)
                 }
@@ -56,7 +56,7 @@ extension ClusterTests {
                 for face in faces {
                     var commands: [UInt8] = []
                     for key in 0..<keys {
-                        commands += RedisConnection.command(["INCR", "c:\(key)"])
+                        commands += RedisTestClient.command(["INCR", "c:\(key)"])
                     }
                     try face.socket.write(commands)
                 }

@@ -50,8 +50,8 @@ extension ClusterTests {
                 let value = String(repeating: "v", count: 10_000)
                 var commands: [UInt8] = []
                 for number in 0..<2000 {
-                    commands += RedisConnection.command(["SET", "key:\(number)", value])
-                    commands += RedisConnection.command(["GET", "key:\(number)"])
+                    commands += RedisTestClient.command(["SET", "key:\(number)", value])
+                    commands += RedisTestClient.command(["GET", "key:\(number)"])
                 }
                 try socket.write(commands)
                 let pair = Array("+OK\r\n$10000\r\n\(value)\r\n".utf8)
@@ -95,7 +95,7 @@ extension ClusterTests {
                     for worker in 0..<3 {
                         let port = cluster.plans[worker].respPort
                         group.addTask {
-                            let face = try RedisConnection(port: port, timeout: .seconds(20))
+                            let face = try RedisTestClient(port: port, timeout: .seconds(20))
                             for round in 0..<40 {
                                 let (from, to) = ((round + worker) % 3, (round + worker + 1) % 3)
                                 _ = try face.call("RPOPLPUSH", "queue:\(from)", "queue:\(to)")
@@ -155,7 +155,7 @@ extension ClusterTests {
                     let commands = commands.split(separator: ";").map {
                         $0.split(separator: " ").map(String.init)
                     }
-                    try face.socket.write(commands.flatMap(RedisConnection.command))
+                    try face.socket.write(commands.flatMap(RedisTestClient.command))
                     return try commands.map { _ in Self.text(try face.reply()) }
                 }
                 for _ in 0..<20 {
@@ -191,7 +191,7 @@ extension ClusterTests {
                 }
                 for start in stride(from: 0, to: commands.count, by: 1000) {
                     try face.socket.write(
-                        commands[start..<start + 1000].flatMap(RedisConnection.command))
+                        commands[start..<start + 1000].flatMap(RedisTestClient.command))
                 }
                 for number in 1...3000 { try #require(try face.reply().integer == Int64(number)) }
                 var steps = 0
@@ -249,7 +249,7 @@ extension ClusterTests {
                     for command in commands { _ = try face.call(command) }
                 }
                 let ahead = try clock.measure {
-                    try face.socket.write(commands.flatMap(RedisConnection.command))
+                    try face.socket.write(commands.flatMap(RedisTestClient.command))
                     for _ in commands { _ = try face.reply() }
                 }
                 // They took five to ten times as long when each waited for a timer.
@@ -284,7 +284,7 @@ extension ClusterTests {
                 try #require(try asked("CHANNELS", "x*") == "[]")
                 try #require(try asked("NUMPAT") == "1", "two clients listen to one pattern")
                 let waiting = try cluster.redis(1)
-                try waiting.socket.write(RedisConnection.command(["BLPOP", "jobs", "10"]))
+                try waiting.socket.write(RedisTestClient.command(["BLPOP", "jobs", "10"]))
                 _ = try other.call("RPUSH", "jobs", "1")
                 try #require(try waiting.reply().elements?.map(\.text) == ["jobs", "1"])
                 try #require(try waiting.call("BLPOP", "jobs", "0.1") == .null)
@@ -302,9 +302,9 @@ extension ClusterTests {
                 for round in 0..<20 {
                     let jobs = (0..<20).map { "\(round * 20 + $0)" }
                     for job in jobs {
-                        try pushing.socket.write(RedisConnection.command(["RPUSH", "jobs", job]))
+                        try pushing.socket.write(RedisTestClient.command(["RPUSH", "jobs", job]))
                         try moving.socket.write(
-                            RedisConnection.command(["LMOVE", "jobs", "done", "LEFT", "RIGHT"]))
+                            RedisTestClient.command(["LMOVE", "jobs", "done", "LEFT", "RIGHT"]))
                     }
                     for _ in jobs {
                         let length = try pushing.reply()
@@ -327,7 +327,7 @@ extension ClusterTests {
                     _ = try writer.call("SET", job, "data")
                     _ = try writer.call("ZADD", "queue", "1", job)
                     for words in [["MULTI"], ["ZREM", "queue", job], ["DEL", job], ["EXEC"]] {
-                        try writer.socket.write(RedisConnection.command(words))
+                        try writer.socket.write(RedisTestClient.command(words))
                     }
                     while try reader.call("EXISTS", job).integer == 1 {}
                     try #require(try reader.call("ZSCORE", "queue", job) == .null, "\(round)")

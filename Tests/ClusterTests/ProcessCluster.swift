@@ -107,8 +107,8 @@ final class ProcessCluster {
         directory.path + "/\(plans[index].name).log"
     }
 
-    func redis(_ index: Int, timeout: Duration = .seconds(8)) throws -> RedisConnection {
-        try RedisConnection(port: plans[index].respPort, timeout: timeout)
+    func redis(_ index: Int, timeout: Duration = .seconds(8)) throws -> RedisTestClient {
+        try RedisTestClient(port: plans[index].respPort, timeout: timeout)
     }
 
     /// A client that sends everything to this node.

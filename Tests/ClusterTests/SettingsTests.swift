@@ -97,7 +97,7 @@ extension ClusterTests {
         private static func checkEffects(
             _ ports: [UInt16], _ directory: TemporaryDirectory, _ node: ServerProcess
         ) async throws {
-            let socket = try RedisConnection(port: ports[1], host: 2)
+            let socket = try RedisTestClient(port: ports[1], host: 2)
             try await eventually("the node serves") {
                 try socket.call("SET", "k", "v") == .ok
             }
@@ -147,10 +147,10 @@ extension ClusterTests {
 
         /// Six connections are served; whoever comes on top is turned away until one goes.
         private static func checkConnections(_ port: UInt16) throws {
-            var served: [RedisConnection] = []
+            var served: [RedisTestClient] = []
             var refused = 0
             for _ in 0..<10 {
-                let connection = try RedisConnection(port: port, host: 2)
+                let connection = try RedisTestClient(port: port, host: 2)
                 if (try? connection.call("PING")) == .simple("PONG") {
                     served.append(connection)
                 } else {
@@ -235,7 +235,7 @@ extension ClusterTests {
             }
         }
 
-        private static func owners(of key: String, at face: RedisConnection) throws -> [String] {
+        private static func owners(of key: String, at face: RedisTestClient) throws -> [String] {
             let explanation = try #require(try face.call("EXPLAIN", key).elements)
             return explanation[7].elements?.compactMap(\.text) ?? []
         }
@@ -314,7 +314,7 @@ extension ClusterTests {
                 let slot = try face.call("CLUSTER", "KEYSLOT", "key\(key)").integer
                 try #require(words[1] == "\(slot ?? -1)")
                 let port = try #require(UInt16(words[2].split(separator: ":")[1]))
-                let owner = try RedisConnection(port: port)
+                let owner = try RedisTestClient(port: port)
                 try #require(try owner.call("SET", "key\(key)", "v\(key)") == .ok)
                 moved += 1
             }

@@ -48,7 +48,7 @@ extension ClusterTests {
                     for (index, client) in clients.enumerated() {
                         for _ in 0..<10 {
                             try client.socket.write(
-                                RedisConnection.command(["INCR", "counter:\(index)"]))
+                                RedisTestClient.command(["INCR", "counter:\(index)"]))
                         }
                     }
                     for client in clients {
@@ -60,7 +60,7 @@ extension ClusterTests {
 
                 #expect(FileManager.default.createFile(atPath: failure, contents: nil))
                 for client in clients {
-                    try client.socket.write(RedisConnection.command(["SET", "late", "value"]))
+                    try client.socket.write(RedisTestClient.command(["SET", "late", "value"]))
                 }
                 for client in clients {
                     let answer = try? client.reply()

@@ -52,11 +52,11 @@ extension ClusterTests {
             }
         }
 
-        private static func write(_ face: RedisConnection, _ round: Int) throws {
+        private static func write(_ face: RedisTestClient, _ round: Int) throws {
             let keys = 0..<200
             try face.socket.write(
                 keys.flatMap {
-                    RedisConnection.command(["SET", "k:\(round % 10 * 200 + $0)", "v\(round)"])
+                    RedisTestClient.command(["SET", "k:\(round % 10 * 200 + $0)", "v\(round)"])
                 })
             for _ in keys { _ = try face.reply() }
         }

@@ -205,7 +205,7 @@ extension ClusterTests {
         }
 
         /// Reads and writes at ALL fail in less than a second and say who is missing.
-        private static func checkAll(_ face: RedisConnection, missing name: String) throws {
+        private static func checkAll(_ face: RedisTestClient, missing name: String) throws {
             let clock = ContinuousClock()
             try #require(try face.call("CONSISTENCY", "ALL") == .ok)
             for command in [["SET", "k", "v"], ["GET", "after:1"], ["DEL", "after:1"]] {

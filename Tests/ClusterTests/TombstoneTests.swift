@@ -43,7 +43,7 @@ extension ClusterTests {
             }
         }
 
-        private static func delete(_ keys: Range<Int>, _ face: RedisConnection) throws {
+        private static func delete(_ keys: Range<Int>, _ face: RedisTestClient) throws {
             for key in keys { try #require(try face.call("DEL", "key:\(key)").integer == 1) }
         }
 

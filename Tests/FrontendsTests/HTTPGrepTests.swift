@@ -145,7 +145,7 @@ struct HTTPGrepTests {
         let http = TestHTTP(Self.large())
         http.feed(Self.search + Array("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
         #expect(http.isStreaming)
-        #expect(http.waiting < RESPSession.pauseOutput + (128 << 10))
+        #expect(http.waiting < RedisConnection.pauseOutput + (128 << 10))
         let text = http.takeAll(300_000)
         let end = try #require(text.firstRange(of: "0\r\n\r\nHTTP/1.1 200 OK"))
         let answer = HTTPAnswer(String(text[..<end.lowerBound]) + "0\r\n\r\n")

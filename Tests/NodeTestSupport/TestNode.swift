@@ -103,13 +103,13 @@ final class TestNode {
 /// A Redis client's connection to a test node.
 final class TestFace {
     let test: TestNode
-    let session: RESPSession
+    let session: RedisConnection
     private var input = IOBuffer()
     private var output = IOBuffer()
 
     init(_ test: TestNode, id: UInt64 = 9) {
         self.test = test
-        session = RESPSession(
+        session = RedisConnection(
             id: id, address: "test", limits: test.node.configuration.limits,
             log: test.commandLog, now: test.now)
     }

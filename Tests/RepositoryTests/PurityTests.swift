@@ -46,7 +46,7 @@ struct PurityTests {
     @Test("the check covers what a node decides but not what runs it")
     func coversTheNode() {
         #expect(Purity.covers("Sources/Engine/Node.swift"))
-        #expect(Purity.covers("Sources/Frontends/RPCSession.swift"))
+        #expect(Purity.covers("Sources/Frontends/RPC/RPCSession.swift"))
         #expect(!Purity.covers("Sources/Server/Server.swift"))
         #expect(!Purity.covers("Sources/Transport/Frame.swift"))
     }

@@ -29,7 +29,7 @@ package struct HTTPSession {
     package mutating func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
     {
         proceed(&node, &output)
-        while wantsInput, grep == nil, output.count < RESPSession.pauseOutput {
+        while wantsInput, grep == nil, output.count < RedisConnection.pauseOutput {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore(_, let sendContinue):
                 if sendContinue, !hasContinued { output.appendHTTPContinue() }
@@ -92,7 +92,7 @@ extension HTTPSession {
     /// Writes what there is as long as the client reads, and asks for more once it has it all.
     private mutating func proceed(_ node: inout Node, _ output: inout IOBuffer) {
         guard var grep, !grep.isWaiting else { return }
-        let step = grep.write(to: &output, upTo: RESPSession.pauseOutput)
+        let step = grep.write(to: &output, upTo: RedisConnection.pauseOutput)
         self.grep = grep
         switch step {
         case .paused: return

@@ -2,27 +2,52 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// EVAL, EVALSHA and SCRIPT. A script works on one key, in one step (docs/decisions/0034).
-extension RESPSession {
+/// EVAL and its variants, SCRIPT and FUNCTION (docs/decisions/0034).
+enum ScriptingCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "eval", -3, "scripting", "Runs a Lua script in one step.", write: true,
+            keys: KeyPlaces(further: .counted(2))
+        ) { evaluate($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "evalsha", -3, "scripting", "Runs a script that the node knows, by its SHA-1.",
+            write: true, keys: KeyPlaces(further: .counted(2))
+        ) { evaluate($0, byHash: true, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "eval_ro", -3, "scripting", "EVAL for a script that changes nothing.",
+            keys: KeyPlaces(further: .counted(2))
+        ) { evaluate($0, readOnly: true, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "evalsha_ro", -3, "scripting", "EVALSHA for a script that changes nothing.",
+            keys: KeyPlaces(further: .counted(2))
+        ) { evaluate($0, byHash: true, readOnly: true, $1, node: &$2, output: &$3) },
+        RESPCommandSpec("script", -2, "scripting", "LOAD, EXISTS, FLUSH.") {
+            script($0, $1, node: &$2, output: &$3)
+        },
+        RESPCommandSpec(
+            "function", -2, "scripting", "LIST and FLUSH: there are none; use EVAL."
+        ) { function($0, $1, output: &$3) },
+    ]
+
     /// `EVAL TEXT 1 KEY ARGUMENT…`, or the text's hash in its place.
-    func evaluate(
-        byHash: Bool = false, readOnly: Bool = false, _ arguments: Arguments, node: inout Node,
-        output: inout IOBuffer
+    private static func evaluate(
+        _ client: ClientHandle, byHash: Bool = false, readOnly: Bool = false,
+        _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0 else {
-            return respond(&output) {
+            return client.respond(&output) {
                 $0.appendError("ERR value is not an integer or out of range")
             }
         }
         guard keys <= arguments.count - 3 else {
-            return respond(&output) {
+            return client.respond(&output) {
                 $0.appendError("ERR Number of keys can't be greater than number of args")
             }
         }
         let text: [UInt8]
         if byHash {
-            guard let known = node.scripts[self.text(arguments[1])] else {
-                return respond(&output) {
+            guard let known = node.scripts[String(argument: arguments[1])] else {
+                return client.respond(&output) {
                     $0.appendError("NOSCRIPT No matching script. Please use EVAL.")
                 }
             }
@@ -36,16 +61,18 @@ extension RESPSession {
             .script(
                 text, keys: Array(words.prefix(Int(keys))),
                 arguments: Array(words.dropFirst(Int(keys)))))
-        program.database = database
-        let isReadOnly = readOnly || Self.forbidsWrites(text)
+        program.database = client.state.database
+        let isReadOnly = readOnly || forbidsWrites(text)
         program.isReadOnly = isReadOnly
         var question = Asking.Question.program(program)
-        if keys == 1, database == 0, !isReadOnly, (1...Key.longest).contains(words[0].count) {
+        if keys == 1, client.state.database == 0, !isReadOnly,
+            (1...Key.longest).contains(words[0].count)
+        {
             let operation = Operation([Array("eval".utf8), text] + words.dropFirst())
             question = .operation(operation, key: 3, widening: program)
         }
         // Which keys it touches is known only once it runs: nothing goes on beside it.
-        ask(
+        client.submit(
             Asking(question, .operation, parts: 1, standsAlone: true), arguments, node: &node,
             output: output)
     }
@@ -58,9 +85,11 @@ extension RESPSession {
             .contains("no-writes")
     }
 
-    func function(_ arguments: Arguments, output: inout IOBuffer) {
-        let word = text(arguments[1]).uppercased()
-        respond(&output) {
+    private static func function(
+        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+    ) {
+        let word = String(argument: arguments[1]).uppercased()
+        client.respond(&output) {
             switch word {
             case "LIST": $0.appendArrayHeader(0)
             case "FLUSH": $0.appendOK()
@@ -71,31 +100,33 @@ extension RESPSession {
         }
     }
 
-    func script(_ arguments: Arguments, node: inout Node, output: inout IOBuffer) {
-        let word = text(arguments[1]).uppercased()
+    private static func script(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        let word = String(argument: arguments[1]).uppercased()
         switch (word, arguments.count) {
         case ("LOAD", 3):
             let text = Array(arguments[2])
             if let fault = ScriptRun.fault(in: text) {
-                return respond(&output) { $0.appendError(fault) }
+                return client.respond(&output) { $0.appendError(fault) }
             }
             let name = node.scripts.add(text)
-            respond(&output) { $0.appendBulk(name) }
+            client.respond(&output) { $0.appendBulk(name) }
         case ("EXISTS", 3...):
-            let known = arguments.dropFirst(2).map { node.scripts[text($0)] != nil }
-            respond(&output) { output in
+            let known = arguments.dropFirst(2).map { node.scripts[String(argument: $0)] != nil }
+            client.respond(&output) { output in
                 output.appendArrayHeader(known.count)
                 for isKnown in known { output.appendInteger(isKnown ? 1 : 0) }
             }
         case ("FLUSH", 2...3):
             node.scripts.removeAll()
-            respond(&output) { $0.appendOK() }
+            client.respond(&output) { $0.appendOK() }
         case ("KILL", 2):
-            respond(&output) {
+            client.respond(&output) {
                 $0.appendError("NOTBUSY No scripts in execution right now.")
             }
         default:
-            respond(&output) {
+            client.respond(&output) {
                 $0.appendError("ERR unknown subcommand or wrong number of arguments for '\(word)'")
             }
         }

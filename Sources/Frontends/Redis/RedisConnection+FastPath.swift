@@ -5,7 +5,7 @@ import GrepvineTransport
 
 /// GET, and SET with or without a lifetime: most of what a cache is asked. They bypass the table of
 /// commands and allocate nothing. Whatever is unusual about them, errors too, is left to the table.
-extension RESPSession {
+extension RedisConnection {
     /// Names of commands and options as `packed` gives them.
     static let get: UInt64 = 0x67_65_74
     static let set: UInt64 = 0x73_65_74
@@ -62,11 +62,11 @@ extension RESPSession {
     /// Answers a GET if this node's word is enough.
     private func get(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
         let key = decoder[parsed.command, 1]
-        switch node.ground.readLocally(key, parsed.partition, parsed.hash, level: readLevel) {
+        switch node.ground.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
         case .needsOthers: return false
-        case .absent: output.appendNull(version)
+        case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
-            output.appendError(Self.wrongType)
+            output.appendError(ErrorReply.wrongType)
         case .value(let record): output.appendBulk(record.value)
         }
         note(Self.getNumber)
@@ -78,7 +78,7 @@ extension RESPSession {
         let key = decoder[parsed.command, 1]
         guard queue.hasRoom, !node.redirects(parsed.partition),
             node.begin(
-                getting: key, parsed.hash, level: readLevel,
+                getting: key, parsed.hash, level: state.readLevel,
                 RequestID(session: id, number: queue.next))
         else { return false }
         let size = node.expectedBytes(key, parsed.hash)
@@ -93,10 +93,10 @@ extension RESPSession {
     ) -> Bool {
         switch node.ground.writeLocally(
             decoder[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
-            expiry: write.expiry, level: writeLevel)
+            expiry: write.expiry, level: state.writeLevel)
         {
         case .needsOthers: return false
-        case .overloaded: output.appendError(Self.noRoom(node))
+        case .overloaded: output.appendError(ErrorReply.noRoom(node))
         case .written:
             note(write.number)
             output.appendOK()
@@ -109,7 +109,8 @@ extension RESPSession {
         guard queue.hasRoom, !node.redirects(parsed.partition),
             node.begin(
                 setting: decoder[parsed.command, 1], parsed.hash, to: write.value,
-                expiry: write.expiry, level: writeLevel, RequestID(session: id, number: queue.next))
+                expiry: write.expiry, level: state.writeLevel,
+                RequestID(session: id, number: queue.next))
         else { return false }
         enqueue(parsed.command, write.number, .ok, size: write.value.count, node: &node)
         return true
@@ -120,6 +121,6 @@ extension RESPSession {
     ) {
         note(number)
         let asked = AskedCommand(number, decoder.arguments(of: command), at: lastMoment.instant)
-        queue.append(form, version, size: size, of: asked)
+        queue.append(form, state.version, size: size, of: asked)
     }
 }

@@ -5,39 +5,28 @@ package import GrepvineTransport
 
 /// The Redis face of one connection. Pure: bytes in, bytes out, and a node in between.
 ///
+/// The connection parses, applies back-pressure and keeps replies in order. Apart from the fast
+/// path for GET and SET, commands are implemented in `Commands/` and see only a `ClientHandle`.
+///
 /// Commands are taken in batches: while one is parsed, the memory that it will need is already on
 /// its way. A command that this node can answer alone is answered in place.
 ///
 /// `@exclusivity(unchecked)` where a command would pay for the check: one thread runs a session,
 /// and nothing that it calls comes back to it.
-package final class RESPSession {
+package final class RedisConnection {
     package let id: UInt64
     let address: String
     /// The local address of the connection.
     package var ownAddress = ""
-    let started: Instant
+    private let started: Instant
     /// Shared by the Redis clients of a node.
     let log: CommandLog
     /// The command that began last, in `RESPCommandSpec.table`.
-    @exclusivity(unchecked) private(set) var latest = 0
-    @exclusivity(unchecked) var version = RESPVersion.two
-    @exclusivity(unchecked) var readLevel: Consistency?
-    @exclusivity(unchecked) var writeLevel: Consistency?
-    var clientName = ""
-    var library = (name: "", version: "")
+    @exclusivity(unchecked) private var latest = 0
+    @exclusivity(unchecked) var state = ClientState() { didSet { noteMode() } }
     @exclusivity(unchecked) var queue = ReplyQueue()
     /// The command at the head of the input, when its keys are asked for piece by piece.
     @exclusivity(unchecked) var asking: Asking?
-    /// The client has subscribed to something.
-    var isListening = false { didSet { noteMode() } }
-    /// Open since MULTI.
-    var transaction: Transaction? { didSet { noteMode() } }
-    /// The client caches values in its own memory (CLIENT TRACKING).
-    var isTracking = false { didSet { noteMode() } }
-    /// Chosen with SELECT.
-    var database = 0 { didSet { noteMode() } }
-    /// So many of the next commands have the prefix of the database already.
-    @exclusivity(unchecked) var translations = 0
     /// Which commands get no reply (CLIENT REPLY).
     var silence = Silence.none {
         didSet {
@@ -47,18 +36,13 @@ package final class RESPSession {
     }
     /// GET and SET are not what they usually are.
     @exclusivity(unchecked) private var isSpecial = false
-    @exclusivity(unchecked) var watched: Watch?
     /// The number of a command that none may follow until it is answered.
     @exclusivity(unchecked) var standingAlone: UInt64?
     /// Scripts and transactions under way, by the number of their reply.
     @exclusivity(unchecked) var programs: [UInt64: Program] = [:]
     /// What KEYS has found so far, by the number of its reply.
     @exclusivity(unchecked) var collections: [UInt64: KeyCollection] = [:]
-    /// Commands that EXEC lets go, to be done before the rest of the input.
-    @exclusivity(unchecked) var replay: [UInt8]?
-    /// So many of the next commands are those of a transaction, and whether each of them waits for
-    /// the one before.
-    @exclusivity(unchecked) var transactionRest = (count: 0, isInOrder: false)
+    @exclusivity(unchecked) var replay = Replay()
     /// The partial result of the oldest command, when some of its keys are already answered.
     @exclusivity(unchecked) var tally = Tally()
     /// The node has no room for what comes next: it is to be tried again once it has.
@@ -81,15 +65,6 @@ package final class RESPSession {
     @exclusivity(unchecked) var prepared: Gathered?
     /// Replies that wait behind others are made here.
     private var scratch = IOBuffer()
-
-    enum Silence {
-        case none
-        /// `isNew`: the command that says so is still under way.
-        case nextCommand(isNew: Bool)
-        case allCommands
-
-        var isNone: Bool { if case .none = self { true } else { false } }
-    }
 
     /// A command, and where its first key lies.
     struct Parsed {
@@ -134,6 +109,9 @@ package final class RESPSession {
 
     package var isIdle: Bool { queue.isEmpty && asking == nil && !wait.isOn }
 
+    /// Part of what the client has asked for is done, and the rest must follow.
+    package var isHalfWay: Bool { asking != nil || replay.remaining > 0 }
+
     /// Other nodes work for a client of whom nobody knows, once it has sent its last byte, whether
     /// it is still there.
     package var waitsForGrep: Bool { queue.waitsForGrep }
@@ -161,15 +139,15 @@ package final class RESPSession {
                         ? batch[place + 1].hash == parsed.hash : !gathered.isAll
                 }
                 execute(parsed, node: &node, output: &output)
-                if transactionRest.count > 0, replay == nil { noteStep(place) }
+                if replay.remaining > 0, replay.commands == nil { noteStep(place) }
                 if asking != nil { break }
                 done = parsed.end
-                if replay != nil || isBarred { break }
+                if replay.commands != nil || isBarred { break }
             }
             let isWhole = isOver || done == batch.last?.end ?? 0
             batch.removeAll(keepingCapacity: true)
-            if let commands = replay {
-                replay = nil
+            if let commands = replay.commands {
+                replay.commands = nil
                 decoder.restart()
                 input.consume(done)
                 input.prepend(commands)
@@ -189,6 +167,17 @@ package final class RESPSession {
             }
             if gathered.isAll { return }
         }
+    }
+
+    /// A command of a transaction has begun. The next one waits for its answer, so that others see
+    /// what both do in this order, unless both are about one key, which keeps the order anyway.
+    private func noteStep(_ place: Int) {
+        replay.remaining -= 1
+        guard replay.isInOrder, replay.remaining > 0, !queue.isEmpty, asking == nil,
+            standingAlone == nil,
+            place + 1 >= batch.count || batch[place + 1].hash != batch[place].hash
+        else { return }
+        standingAlone = queue.next &- 1
     }
 
     /// Whether the batch must wait for the disk; then it is parsed again. That cannot be done with
@@ -218,7 +207,7 @@ package final class RESPSession {
     ) {
         let text =
             switch refusal {
-            case .argument(let count): Self.error(node.ground.tooLarge(count))
+            case .argument(let count): ErrorReply.text(for: node.ground.tooLarge(count))
             case .command(let limit):
                 "ERR command is longer than the limit of \(limit) bytes; nothing was done"
             }
@@ -245,9 +234,7 @@ package final class RESPSession {
     }
 
     private func noteMode() {
-        isSpecial =
-            transaction != nil || isListening || isTracking || database > 0
-            || !silence.isNone
+        isSpecial = state.needsGeneralPath || !silence.isNone
     }
 
     private func executeByTable(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) {
@@ -260,7 +247,7 @@ package final class RESPSession {
             queue.isSilent = false
             // CLIENT REPLY ON and RESET are answered.
             if silence.isNone { output.append(replies.bytes) }
-            if case .nextCommand(isNew: false) = silence, asking == nil, replay == nil {
+            if case .nextCommand(isNew: false) = silence, asking == nil, replay.commands == nil {
                 silence = .none
             }
         }
@@ -274,15 +261,15 @@ package final class RESPSession {
         let command = parsed.command
         let name = decoder[command, 0]
         let known = RESPCommandSpec.named(name)
-        if database > 0, let known, known.accepts(arguments: command.count),
-            let translated = translated(known, decoder.arguments(of: command))
+        if state.database > 0, let known, known.accepts(arguments: command.count),
+            replay.addPrefix(of: state.database, to: decoder.arguments(of: command), known)
         {
-            replay = translated
             return
         }
-        if transaction != nil, known?.traits.contains(.immediate) != true {
-            return queue(
-                known, decoder.arguments(of: command), unknown: unknown(command), node: node,
+        if state.transaction != nil, known?.traits.contains(.immediate) != true {
+            return TransactionCommands.enqueue(
+                ClientHandle(self), known, decoder.arguments(of: command),
+                unknown: unknown(command), node: node,
                 output: &output)
         }
         guard let spec = known else {
@@ -293,7 +280,7 @@ package final class RESPSession {
                 $0.appendError("ERR wrong number of arguments for '\(spec.name)' command")
             }
         }
-        guard !onlyListens || spec.traits.contains(.whileListening) else {
+        guard !state.onlyListens || spec.traits.contains(.whileListening) else {
             return respond(&output) {
                 $0.appendError(
                     "ERR Can't execute '\(spec.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE /"
@@ -301,20 +288,26 @@ package final class RESPSession {
             }
         }
         let arguments = decoder.arguments(of: command)
-        if let moved = redirection(spec, arguments, node) {
+        if let moved = ClusterCommands.redirection(spec, arguments, node) {
             return respond(&output) { $0.appendError(moved) }
         }
         note(spec.number)
         if log.isMonitored, !spec.traits.contains(.secret) {
             show(arguments, to: &node)
         }
-        spec.action(self, arguments, &node, &output)
+        spec.action(ClientHandle(self), arguments, &node, &output)
         if !queue.isEmpty { queue.note(AskedCommand(spec.number, arguments, at: node.now.instant)) }
         if asking != nil {
             asking?.places = arguments.saved
             asking?.length = command.length
         }
-        if isTracking, spec.isWrite { deliver(.invalidation, output: &output) }
+        if state.isTracking, spec.isWrite { deliver(.invalidation, output: &output) }
+    }
+
+    /// Tells those who watch (MONITOR).
+    private func show(_ arguments: RESPArguments, to node: inout Node) {
+        let (text, clients) = log.line(arguments, from: self, now: node.now.wall)
+        for client in clients { node.ground.effects.append(.line(text, to: client)) }
     }
 
     private func unknown(_ command: RESPCommand) -> String {
@@ -334,39 +327,25 @@ package final class RESPSession {
         scratch.removeAll()
     }
 
-    /// A response from other owners; every reply that is complete and next in order leaves.
-    package func deliver(
-        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
-    ) {
-        var size = 0
-        lastAnswer = node.now
-        switch response {
-        case .hits(let batch):
-            return collect(batch, number, node: &node, output: &output)
-        case .entry(let entry?) where entry.contentType.hasPieces:
-            if readsPieces(of: entry, number, node: &node) { return }
-        case .entry, .operated: size = response.valueBytes
-        case .failure:
-            asking?.failed(number)
-            collections[number] = nil
-        default: break
+    /// The line of this connection in CLIENT LIST.
+    package func summary(_ subscriptions: Subscriptions, now: Instant) -> String {
+        let age = max(0, (now - started).wholeMilliseconds / 1000)
+        let idle = max(0, (now - lastMoment.instant).wholeMilliseconds / 1000)
+        let counts = [Subscriptions.Kind.channel, .pattern, .shard].map {
+            subscriptions.names($0, of: id).count
         }
-        if !programs.isEmpty, goesOn(response, number, node: &node) { return }
-        guard queue.receive(.response(response), size: size, number) else { return }
-        flush(&output, node: &node)
-    }
-
-    package func deliver(
-        _ page: KeysPage, _ number: UInt64, node: inout Node, output: inout IOBuffer
-    ) {
-        var page = page
-        if collect(&page, number, node: &node) { return }
-        let size = page.keys.reduce(0) { $0 + $1.bytes.count }
-        let isTooLong = page.count == KeysPage.refusal.count
-        let answer: ReplyQueue.Answer =
-            isTooLong ? .response(.failure(KeyCollection.tooMany)) : .page(page)
-        guard queue.receive(answer, size: size, number) else { return }
-        flush(&output, node: &node)
+        let redirection = subscriptions.trackers[id].map { $0 == id ? "0" : "\($0)" } ?? "-1"
+        // Some libraries take the fields by their places.
+        return "id=\(id) addr=\(address) laddr=\(ownAddress) fd=-1 name=\(state.name)"
+            + " age=\(age) idle=\(idle) flags=\(state.isListening ? "P" : "N")"
+            + " db=\(state.database) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
+            + " multi=\(state.transaction?.commands.count ?? -1)"
+            + " watch=\(state.watched?.keys.count ?? 0) qbuf=0 qbuf-free=0 argv-mem=0"
+            + " multi-mem=\(state.transaction?.bytes ?? 0) rbs=0 rbp=0 obl=0"
+            + " oll=\(queue.count) omem=0 tot-mem=0 events=r"
+            + " cmd=\(RESPCommandSpec.table[latest].name)"
+            + " user=default redir=\(redirection) resp=\(state.version.rawValue)"
+            + " lib-name=\(state.library.name) lib-ver=\(state.library.version)\n"
     }
 
     /// Gives back the memory of commands with very many arguments. For idle times.

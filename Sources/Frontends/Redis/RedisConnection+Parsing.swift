@@ -4,7 +4,7 @@ package import GrepvineStorage
 package import GrepvineTransport
 
 /// Parsing a batch of commands, and fetching the memory that it will need.
-extension RESPSession {
+extension RedisConnection {
     /// More input than this is a pipeline, or a large value.
     private static let shortInput = 512
 
@@ -21,7 +21,7 @@ extension RESPSession {
         else { return false }
         prepared = gather(input.readable, node)
         // Of a longer batch `gather` has begun to fetch everything by itself.
-        if batch.count == 1, node.ground.usesStoreAtOnce(readingAt: readLevel),
+        if batch.count == 1, node.ground.usesStoreAtOnce(readingAt: state.readLevel),
             let hash = hashes.first
         {
             prefetches.append(hash)
@@ -82,7 +82,7 @@ extension RESPSession {
                 if isInline, !batch.isEmpty { break gathering }
             }
         }
-        if batch.count > 1, node.ground.usesStoreAtOnce(readingAt: readLevel) {
+        if batch.count > 1, node.ground.usesStoreAtOnce(readingAt: state.readLevel) {
             hashes.withUnsafeBufferPointer { node.ground.store.prefetch($0) }
         }
         return gathered

@@ -2,159 +2,159 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// Commands between MULTI and EXEC. They wait in the session, and EXEC puts them before the rest of
-/// the input: their replies are the elements of its own.
-struct Transaction {
-    /// Names and arguments.
-    var commands: [[[UInt8]]] = []
-    var bytes = 0
-    /// Some command was refused, so none of them will be done.
-    var isRefused = false
-}
+/// MULTI, EXEC, DISCARD, WATCH and UNWATCH.
+enum TransactionCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "multi", 1, "transactions", "Keeps the commands that follow for EXEC.",
+            traits: .immediate
+        ) { client, _, _, output in multi(client, output: &output) },
+        RESPCommandSpec(
+            "exec", 1, "transactions",
+            "Does them in their order: in one step when all are about one key.", traits: .immediate
+        ) { exec($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec("discard", 1, "transactions", "Forgets them.", traits: .immediate) {
+            client, _, _, output in discard(client, output: &output)
+        },
+        RESPCommandSpec(
+            "watch", -2, "transactions",
+            "Lets EXEC do nothing when the key has changed, for transactions on that key alone.",
+            keys: KeyPlaces((1, -1, 1)), traits: .immediate
+        ) { watch($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec("unwatch", 1, "transactions", "Forgets what was watched.") {
+            client, _, _, output in
+            client.state.watched = nil
+            client.respond(&output) { $0.appendOK() }
+        },
+    ]
 
-/// What WATCH has seen.
-struct Watch {
-    var keys: [Key] = []
-    /// Versions of the watched keys answered so far, in order, including those of tombstones.
-    var versions: [Version] = []
-}
-
-extension RESPSession {
     /// A command while a transaction is open: it is checked and kept.
-    func queue(
-        _ spec: RESPCommandSpec?, _ arguments: Arguments, unknown: @autoclosure () -> String,
-        node: borrowing Node, output: inout IOBuffer
+    static func enqueue(
+        _ client: ClientHandle, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
+        unknown: @autoclosure () -> String, node: borrowing Node, output: inout IOBuffer
     ) {
-        guard let spec else { return refuseQueued(unknown(), &output) }
+        guard let spec else { return refuseQueued(client, unknown(), &output) }
         guard spec.accepts(arguments: arguments.count) else {
             return refuseQueued(
-                "ERR wrong number of arguments for '\(spec.name)' command", &output)
+                client, "ERR wrong number of arguments for '\(spec.name)' command", &output)
         }
-        if let moved = redirection(spec, arguments, node) { return refuseQueued(moved, &output) }
-        guard spec.name != "client" || text(arguments[1]).uppercased() != "REPLY" else {
-            return refuseQueued("ERR CLIENT REPLY is not allowed in transactions", &output)
+        if let moved = ClusterCommands.redirection(spec, arguments, node) {
+            return refuseQueued(client, moved, &output)
+        }
+        guard spec.name != "client" || String(argument: arguments[1]).uppercased() != "REPLY" else {
+            return refuseQueued(client, "ERR CLIENT REPLY is not allowed in transactions", &output)
         }
         let words = arguments.map { Array($0) }
         let size = words.reduce(0) { $0 + $1.count + 16 }
-        guard (transaction?.bytes ?? 0) + size <= Self.longestInput else {
+        guard (client.state.transaction?.bytes ?? 0) + size <= RedisConnection.longestInput else {
             return refuseQueued(
-                "ERR the transaction is longer than the limit of \(Self.longestInput) bytes",
+                client,
+                "ERR the transaction is longer than the limit of"
+                    + " \(RedisConnection.longestInput) bytes",
                 &output)
         }
-        transaction?.commands.append(words)
-        transaction?.bytes += size
-        respond(&output) { $0.appendSimpleString("QUEUED") }
+        client.state.transaction?.commands.append(words)
+        client.state.transaction?.bytes += size
+        client.respond(&output) { $0.appendSimpleString("QUEUED") }
     }
 
-    private func refuseQueued(_ text: String, _ output: inout IOBuffer) {
-        transaction?.isRefused = true
-        respond(&output) { $0.appendError(text) }
+    private static func refuseQueued(
+        _ client: ClientHandle, _ text: String, _ output: inout IOBuffer
+    ) {
+        client.state.transaction?.isRefused = true
+        client.respond(&output) { $0.appendError(text) }
     }
 
-    func multi(output: inout IOBuffer) {
-        guard transaction == nil else {
-            return refuseQueued("ERR MULTI calls can not be nested", &output)
+    private static func multi(_ client: ClientHandle, output: inout IOBuffer) {
+        guard client.state.transaction == nil else {
+            return refuseQueued(client, "ERR MULTI calls can not be nested", &output)
         }
-        transaction = Transaction()
-        respond(&output) { $0.appendOK() }
+        client.state.transaction = Transaction()
+        client.respond(&output) { $0.appendOK() }
     }
 
-    func discard(output: inout IOBuffer) {
-        guard transaction != nil else {
-            return respond(&output) { $0.appendError("ERR DISCARD without MULTI") }
+    private static func discard(_ client: ClientHandle, output: inout IOBuffer) {
+        guard client.state.transaction != nil else {
+            return client.respond(&output) { $0.appendError("ERR DISCARD without MULTI") }
         }
-        (transaction, watched) = (nil, nil)
-        respond(&output) { $0.appendOK() }
+        (client.state.transaction, client.state.watched) = (nil, nil)
+        client.respond(&output) { $0.appendOK() }
     }
 
-    func exec(_ arguments: Arguments, node: inout Node, output: inout IOBuffer) {
-        guard let transaction else {
-            return respond(&output) { $0.appendError("ERR EXEC without MULTI") }
+    private static func exec(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        guard let transaction = client.state.transaction else {
+            return client.respond(&output) { $0.appendError("ERR EXEC without MULTI") }
         }
-        let watched = watched
-        (self.transaction, self.watched) = (nil, nil)
-        execute(transaction, watched, arguments, node: &node, output: &output)
+        let watched = client.state.watched
+        (client.state.transaction, client.state.watched) = (nil, nil)
+        execute(client, transaction, watched, arguments, node: &node, output: &output)
     }
 
-    func watch(_ arguments: Arguments, node: inout Node, output: inout IOBuffer) {
-        guard transaction == nil else {
-            return refuseQueued("ERR WATCH inside MULTI is not allowed", &output)
+    private static func watch(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        guard client.state.transaction == nil else {
+            return refuseQueued(client, "ERR WATCH inside MULTI is not allowed", &output)
         }
-        var watch = watched ?? Watch()
+        var watch = client.state.watched ?? Watch()
         watch.keys += arguments.dropFirst().map { Key(Array($0)) }
-        watched = watch
-        ask(
+        client.state.watched = watch
+        client.submit(
             Asking(.watch, .watched, parts: arguments.count - 1, standsAlone: true), arguments,
             node: &node, output: output)
     }
 
-    /// What a watched key holds.
-    func noteWatched(_ version: Version) { watched?.versions.append(version) }
-
     /// Commands about one key, or keys of one slot, are one step. So are all that rest on WATCH.
     /// Others are done in their order, and others may see what is between them.
-    private func execute(
-        _ transaction: Transaction, _ watched: Watch?, _ arguments: Arguments, node: inout Node,
-        output: inout IOBuffer
+    private static func execute(
+        _ client: ClientHandle, _ transaction: Transaction, _ watched: Watch?,
+        _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard !transaction.isRefused else {
-            return respond(&output) {
+            return client.respond(&output) {
                 $0.appendError("EXECABORT Transaction discarded because of previous errors.")
             }
         }
         // Whoever does not wait for the answer to WATCH has watched nothing.
         guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
-            return respond(&output) { $0.appendNullArray(version) }
+            return client.respond(&output) { $0.appendNullArray(client.state.version) }
         }
         guard !transaction.commands.isEmpty || watched != nil else {
-            return respond(&output) { $0.appendArrayHeader(0) }
+            return client.respond(&output) { $0.appendArrayHeader(0) }
         }
-        if let (key, operations) = Self.step(of: transaction),
+        if let (key, operations) = step(of: transaction),
             watched.map({ $0.keys == [key] }) ?? true
         {
             let condition = watched.map { Operation.Condition.isStill($0.versions[0]) }
             let operation = Operation(together: operations, if: condition ?? .always)
-            let id = RequestID(session: self.id, number: queue.next)
-            queue.append(.transaction, self.version, size: transaction.bytes)
+            let id = client.reserveReply(.transaction, size: transaction.bytes)
             return node.handle(.request(.operate(key, operation), id, deadline: nil), at: node.now)
         }
-        if watched != nil || Self.hasOneSlot(transaction) {
-            let commands = transaction.commands.map { Self.withText($0, node.scripts) }
+        if watched != nil || hasOneSlot(transaction) {
+            let commands = transaction.commands.map { withText($0, node.scripts) }
             var program = Program(.commands(commands))
-            program.database = database
+            program.database = client.state.database
             for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
                 // Watched twice, and written in between.
                 guard program.watched[key] ?? version == version else {
-                    return respond(&output) { $0.appendNullArray(self.version) }
+                    return client.respond(&output) { $0.appendNullArray(client.state.version) }
                 }
                 program.watched[key] = version
             }
-            return ask(
+            return client.submit(
                 Asking(.program(program), .transaction, parts: 1, standsAlone: true), arguments,
                 node: &node, output: output)
         }
-        respond(&output) { $0.appendArrayHeader(transaction.commands.count) }
+        client.respond(&output) { $0.appendArrayHeader(transaction.commands.count) }
         var commands = IOBuffer(capacity: transaction.bytes)
-        for command in transaction.commands { commands.appendCommand(Self.withoutWaiting(command)) }
-        replay = commands.bytes
+        for command in transaction.commands { commands.appendCommand(withoutWaiting(command)) }
         let count = transaction.commands.count
-        transactionRest = (count, count <= Self.mostInOrder)
-        if database > 0 { translations = Self.keyed(transaction) }
+        client.replay(
+            commands.bytes, count: count, isInOrder: count <= mostInOrder,
+            prefixed: client.state.database > 0 ? keyed(transaction) : nil)
     }
-
-    /// A command of a transaction has begun. The next one waits for its answer, so that others see
-    /// what both do in this order, unless both are about one key, which keeps the order anyway.
-    func noteStep(_ place: Int) {
-        transactionRest.count -= 1
-        guard transactionRest.isInOrder, transactionRest.count > 0, !queue.isEmpty, asking == nil,
-            standingAlone == nil,
-            place + 1 >= batch.count || batch[place + 1].hash != batch[place].hash
-        else { return }
-        standingAlone = queue.next &- 1
-    }
-
-    /// Part of what the client has asked for is done, and the rest must follow.
-    package var isHalfWay: Bool { asking != nil || transactionRest.count > 0 }
 
     /// Longer transactions are loads of data, which would take long if each command waited.
     private static let mostInOrder = 32
@@ -195,7 +195,7 @@ extension RESPSession {
     private static func keyed(_ transaction: Transaction) -> Int {
         transaction.commands.count { command in
             let spec = command[0].withUnsafeBytes { RESPCommandSpec.named($0) }
-            return spec.map { !Self.keyPlaces($0, command).isEmpty } ?? false
+            return spec.map { !$0.prefixedPositions(in: command).isEmpty } ?? false
         }
     }
 

@@ -1,75 +1,15 @@
 import GrepvineDistCore
-package import GrepvineEngine
-import GrepvineStorage
-package import GrepvineTransport
+import GrepvineEngine
+import GrepvineTransport
 
-/// How answers become replies.
-extension RESPSession {
-    /// Replies to the oldest commands, as far as they are answered.
-    func flush(_ output: inout IOBuffer, node: inout Node) {
-        while let count = queue.oldest() {
-            if queue[0].isSilent {
-                var nowhere = IOBuffer()
-                guard reply(count, to: &nowhere, node: &node) else { return }
-            } else {
-                guard reply(count, to: &output, node: &node) else { return }
-            }
-            if let command = queue[count - 1].command {
-                log.answered(command, for: self, now: lastAnswer)
-            }
-            queue.remove(count)
-        }
-        if queue.isEmpty { standingAlone = nil }
-        let count = queue.begunOnly
-        guard count > 0, asking != nil,
-            take(count, isAll: false, to: &output, node: &node)
-        else { return }
-        queue.remove(count)
-    }
+/// Encodes the node's responses as RESP, in the form that the command asked for.
+struct ReplyEncoder {
+    /// The time that TTLs are relative to.
+    let now: Moment
+    /// The selected database, whose prefix is removed from key names in replies.
+    let database: Int
 
-    /// The reply to the oldest command, which has so many parts. False when there is more to do
-    /// before.
-    private func reply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
-        if count == 1, tally.parts == 0 {
-            append(queue[0], to: &output)
-        } else {
-            guard take(count, isAll: true, to: &output, node: &node) else { return false }
-            tally = Tally()
-        }
-        return true
-    }
-
-    /// The answer to a GET or SET that went its ordinary way. Most leave at once.
-    package func deliver(
-        _ reply: PlainReplies.Reply, of replies: borrowing PlainReplies, node: inout Node,
-        output: inout IOBuffer
-    ) {
-        lastAnswer = node.now
-        guard let (version, command) = queue.end(reply.number) else {
-            let response = replies.response(reply.kind)
-            if queue.receive(.response(response), size: response.valueBytes, reply.number) {
-                flush(&output, node: &node)
-            }
-            return
-        }
-        switch reply.kind {
-        case .ok: output.appendOK()
-        case .absent: output.appendNull(version)
-        case .value(let start, let count):
-            output.appendBulk(replies.value(start: start, count: count))
-        }
-        if let command { log.answered(command, for: self, now: lastAnswer) }
-        if queue.isReady || asking != nil || standingAlone != nil { flush(&output, node: &node) }
-    }
-
-    package func deliver(
-        _ text: String, _ number: UInt64, node: inout Node, output: inout IOBuffer
-    ) {
-        guard queue.receive(.text(text), size: text.utf8.count, number) else { return }
-        flush(&output, node: &node)
-    }
-
-    private func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
+    func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
         switch part.answer {
         case .bytes(let reply): output.append(reply)
         case .text(let text): output.appendVerbatim(text, part.version)
@@ -80,12 +20,10 @@ extension RESPSession {
                 append(page, part.form, to: &output)
             }
         case .response(.failure(let failure)):
-            if case .grep(let grep) = part.form { grepBytes -= grep.size }
-            output.appendError(Self.error(failure))
+            output.appendError(ErrorReply.text(for: failure))
         case .response(.entry(let entry)): append(entry, part, to: &output)
         case .response(.written(let receipt)): append(receipt, part.form, to: &output)
-        case .response(.operated(_, let version)) where part.form.isWatched:
-            noteWatched(version)
+        case .response(.operated) where part.form.isWatched:
             output.appendOK()
         case .response(.operated(let count, _)) where part.form.isOfKill:
             if count == .integer(0) {
@@ -100,7 +38,9 @@ extension RESPSession {
         case .response(.explanation(let explanation)):
             append(explanation, part.version, to: &output)
         case .response(.hits):
-            if case .grep(let grep) = part.form { append(grep, part.version, to: &output) }
+            if case .grep(let grep) = part.form {
+                GrepCommands.append(grep, part.version, to: &output)
+            }
         case .response, .end, nil: preconditionFailure("no reply: \(part)")
         }
     }
@@ -131,25 +71,12 @@ extension RESPSession {
         return result(of: operation, on: &value)
     }
 
-    private func result(of operation: Operation, on value: inout StoredValue?) -> OperationReply {
+    func result(of operation: Operation, on value: inout StoredValue?) -> OperationReply {
         operation.apply(
             to: &value,
             Operation.Context(
-                now: lastMoment.wall, microseconds: lastMoment.instant.nanoseconds / 1000 % 1000,
+                now: now.wall, microseconds: now.instant.nanoseconds / 1000 % 1000,
                 longestValue: .max))
-    }
-
-    /// A value has become so long a moment ago that some of its elements are in other records. The
-    /// node knows how to find them.
-    func readsPieces(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
-        guard let (operation, key) = queue.waitingReading(number) else { return false }
-        var value: StoredValue? = StoredValue(entry.value, entry.contentType, expiry: entry.expiry)
-        _ = result(of: operation, on: &value)
-        guard value?.wanted.isEmpty == false else { return false }
-        node.noteLong(key)
-        let id = RequestID(session: id, number: number)
-        node.handle(.request(.operate(key, operation), id, deadline: nil), at: node.now)
-        return true
     }
 
     private func append(
@@ -203,9 +130,6 @@ extension RESPSession {
         }
     }
 
-    static let wrongType =
-        "WRONGTYPE Operation against a key holding the wrong kind of value"
-
     private func append(_ receipt: WriteReceipt, _ form: RESPForm, to output: inout IOBuffer) {
         switch form {
         case .ok: output.appendOK()
@@ -222,8 +146,10 @@ extension RESPSession {
         append(isText ? entry : nil, version, to: &output)
     }
 
-    func append(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
-        if entry?.contentType.isCollection == true { return output.appendError(Self.wrongType) }
+    private func append(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
+        if entry?.contentType.isCollection == true {
+            return output.appendError(ErrorReply.wrongType)
+        }
         if let entry { output.appendBulk(entry.value) } else { output.appendNull(version) }
     }
 
@@ -232,7 +158,7 @@ extension RESPSession {
     ) {
         guard let entry else { return output.appendInteger(-2) }
         guard let expiry = entry.expiry else { return output.appendInteger(-1) }
-        let left = max(0, (expiry - lastMoment.wall).wholeMilliseconds)
+        let left = max(0, (expiry - now.wall).wholeMilliseconds)
         output.appendInteger(milliseconds ? left : (left + 500) / 1000)
     }
 
@@ -274,24 +200,6 @@ extension RESPSession {
         for owner in explanation.owners { output.appendBulk(owner.name) }
         output.appendBulk("route")
         output.appendBulk(explanation.route)
-    }
-
-    static func noRoom(_ node: borrowing Node) -> String {
-        node.ground.store.keeper?.refuses == true
-            ? "OOM the disk of this node has no room for this value; nothing was written"
-            : "OOM command not allowed when used memory > 'max-memory'; nothing was written"
-    }
-
-    /// Redis clients look at the first word of an error.
-    static func error(_ failure: Failure) -> String {
-        let word =
-            switch failure.code {
-            case .unavailable, .timedOut, .stale: "NOREPLICAS"
-            case .overloaded: "OOM"
-            case .notReady: "CLUSTERDOWN"
-            default: "ERR"
-            }
-        return "\(word) \(failure.message)"
     }
 }
 

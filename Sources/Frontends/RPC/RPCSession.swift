@@ -63,7 +63,7 @@ package struct RPCSession {
     ) {
         isStarved = false
         // Small questions may have large answers, and those of owners are there at once.
-        while wantsInput, output.count < RESPSession.pauseOutput {
+        while wantsInput, output.count < RedisConnection.pauseOutput {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore: return
             case .invalid(let error):

@@ -5,9 +5,9 @@ import GrepvineTransport
 /// One command of the Redis face, declared once: dispatch, arity checks, COMMAND and its
 /// documentation follow from it.
 struct RESPCommandSpec: Sendable {
-    /// Does the command: the session that it came to, its words, the node, and where replies go.
+    /// Does the command: the client that sent it, its words, the node, and where replies go.
     typealias Action =
-        @Sendable (RESPSession, RESPArguments, inout Node, inout IOBuffer) -> Void
+        @Sendable (ClientHandle, RESPArguments, inout Node, inout IOBuffer) -> Void
 
     struct Traits: OptionSet {
         let rawValue: UInt8
@@ -47,29 +47,18 @@ struct RESPCommandSpec: Sendable {
         self.action = action
     }
 
-    /// Operations on a key are declared where they are done. Some have a shorter way.
-    init(_ operation: OperationCommand) {
-        self.init(
-            operation.name, operation.arity, operation.group, operation.summary,
-            write: operation.isWrite, keys: operation.keys.places,
-            Self.shorterWays[operation.name]
-                ?? { $0.operate($1, isWrite: operation.isWrite, node: &$2, output: $3) })
-    }
-
-    init(_ command: ProgramCommand) {
-        self.init(
-            command.name, command.arity, command.group, command.summary, write: command.isWrite,
-            keys: command.keys
-        ) { $0.run(command, $1, node: &$2, output: &$3) }
-    }
-
     // MARK: - Finding one
 
+    /// All commands, in the order in which COMMAND lists them.
     static let table: [RESPCommandSpec] = {
-        let specs =
-            Operation.commands.map { RESPCommandSpec($0) }
-            + Workspace.commands.map { RESPCommandSpec($0) } + others
-        return specs.enumerated().map { number, spec in
+        let groups = [
+            DataCommands.rows, StringCommands.rows, GenericCommands.rows, ScriptingCommands.rows,
+            PubSubCommands.rows, TransactionCommands.rows, KeyspaceCommands.rows,
+            GrepCommands.rows, ClusterCommands.extensionRows, ConnectionCommands.rows,
+            ClusterCommands.modeRows, ConnectionCommands.extensionRows, ServerCommands.rows,
+            ClusterCommands.rows,
+        ]
+        return groups.joined().enumerated().map { number, spec in
             var spec = spec
             spec.number = number
             return spec
@@ -91,6 +80,12 @@ struct RESPCommandSpec: Sendable {
     // MARK: - What it says of itself
 
     func accepts(arguments count: Int) -> Bool { arity >= 0 ? count == arity : count >= -arity }
+
+    /// The positions of the arguments that get the prefix of the selected database. A script gets
+    /// the database number instead, because it builds key names itself.
+    func prefixedPositions(in arguments: [[UInt8]]) -> [Int] {
+        group == "scripting" ? [] : keys.allWithPatterns(in: arguments)
+    }
 
     /// In Redis's words. Clients of a cluster ask for the keys of what has `movablekeys`.
     var flags: [String] {

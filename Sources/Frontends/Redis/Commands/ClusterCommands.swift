@@ -3,11 +3,39 @@ import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
 
-/// What Redis Cluster clients ask to route by themselves, and the redirections they get.
-extension RESPSession {
+/// Commands that Redis Cluster clients use for routing, and the redirections that they receive.
+enum ClusterCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "cluster", -2, "cluster",
+            "SLOTS, SHARDS, NODES, INFO, MYID, KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT."
+        ) { cluster($0, $1, node: $2, output: &$3) }
+    ]
+
+    /// Connection modes of Redis Cluster, which have no effect here.
+    static let modeRows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "readonly", 1, "cluster", "Accepted; every owner answers reads.", changesNothing),
+        RESPCommandSpec(
+            "readwrite", 1, "cluster", "Accepted; every owner answers reads.", changesNothing),
+        RESPCommandSpec("asking", 1, "cluster", "Accepted; it changes nothing.", changesNothing),
+    ]
+
+    /// Commands that Redis does not have.
+    static let extensionRows: [RESPCommandSpec] = [
+        RESPCommandSpec("explain", 2, "grepvine", "Slot, partition, owners and route of a key.") {
+            $0.submit(
+                Asking(.explanation, .explanation, parts: 1), $1, node: &$2, output: $3)
+        }
+    ]
+
+    private static let changesNothing: RESPCommandSpec.Action = { client, _, _, output in
+        client.respond(&output) { $0.appendOK() }
+    }
+
     /// In cluster mode: MOVED for a key of other owners, CROSSSLOT for keys of several slots.
-    func redirection(
-        _ spec: RESPCommandSpec, _ arguments: Arguments, _ node: borrowing Node
+    static func redirection(
+        _ spec: RESPCommandSpec, _ arguments: RESPArguments, _ node: borrowing Node
     ) -> String? {
         guard node.ground.configuration.respMode == .cluster, spec.keys.first > 0,
             let topology = node.ground.topology
@@ -25,45 +53,48 @@ extension RESPSession {
         return "MOVED \(slot.number) \(face.address.host):\(face.respPort)"
     }
 
-    func cluster(_ arguments: Arguments, node: borrowing Node, output: inout IOBuffer) {
-        let word = text(arguments[1]).uppercased()
+    private static func cluster(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: borrowing Node,
+        output: inout IOBuffer
+    ) {
+        let word = String(argument: arguments[1]).uppercased()
         switch (word, arguments.count) {
         case ("KEYSLOT", 3):
-            respond(&output) { $0.appendInteger(Int(Slot(of: arguments[2].bytes).number)) }
+            client.respond(&output) { $0.appendInteger(Int(Slot(of: arguments[2].bytes).number)) }
         case ("COUNTKEYSINSLOT", 3), ("GETKEYSINSLOT", 4):
-            guard let number = UInt16(text(arguments[2])), number < Slot.count else {
-                return respond(&output) { $0.appendError("ERR Invalid slot") }
+            guard let number = UInt16(String(argument: arguments[2])), number < Slot.count else {
+                return client.respond(&output) { $0.appendError("ERR Invalid slot") }
             }
-            let limit = arguments.count == 4 ? Int(text(arguments[3])) : .max
+            let limit = arguments.count == 4 ? Int(String(argument: arguments[3])) : .max
             guard let limit, limit >= 0 else {
-                return respond(&output) { $0.appendError("ERR Invalid number of keys") }
+                return client.respond(&output) { $0.appendError("ERR Invalid number of keys") }
             }
             let keys = Self.keys(in: Slot(number: number), limit: limit, node)
-            respond(&output) {
+            client.respond(&output) {
                 guard arguments.count == 4 else { return $0.appendInteger(keys.count) }
                 $0.appendArrayHeader(keys.count)
                 for key in keys { $0.appendBulk(key) }
             }
         case ("MYID", 2):
             let id = node.id.redisID
-            respond(&output) { $0.appendBulk(id) }
+            client.respond(&output) { $0.appendBulk(id) }
         case ("INFO", 2):
             let report = NodeReport.clusterInfo(node)
-            respond(&output) { $0.appendVerbatim(report, version) }
+            client.respond(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("NODES", 2):
             let report = NodeReport.clusterNodes(node)
-            respond(&output) { $0.appendVerbatim(report, version) }
+            client.respond(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("SLOTS", 2):
             let view = ClusterView(node)
             let members = node.ground.topology?.members ?? []
-            respond(&output) { append(slotsOf: view, members, &$0) }
+            client.respond(&output) { append(client, slotsOf: view, members, &$0) }
         case ("SHARDS", 2):
             let view = ClusterView(node)
             let members = node.ground.topology?.members ?? []
-            respond(&output) { append(shardsOf: view, members, &$0) }
-        case ("REPLICAS", 3), ("SLAVES", 3): respond(&output) { $0.appendArrayHeader(0) }
+            client.respond(&output) { append(client, shardsOf: view, members, &$0) }
+        case ("REPLICAS", 3), ("SLAVES", 3): client.respond(&output) { $0.appendArrayHeader(0) }
         case ("HELP", 2):
-            help(
+            client.respondWithHelp(
                 "CLUSTER",
                 [
                     ("COUNTKEYSINSLOT <slot>", "How many keys of a slot this node has."),
@@ -76,7 +107,7 @@ extension RESPSession {
                     ("SLOTS", "Ranges of slots with their master."),
                 ], &output)
         default:
-            respond(&output) {
+            client.respond(&output) {
                 $0.appendError(
                     "ERR unknown subcommand or wrong number of arguments for '\(word)'."
                         + " Try CLUSTER HELP.")
@@ -99,8 +130,9 @@ extension RESPSession {
         return keys
     }
 
-    private func append(
-        slotsOf view: ClusterView, _ members: [Member], _ output: inout IOBuffer
+    private static func append(
+        _ client: ClientHandle, slotsOf view: ClusterView, _ members: [Member],
+        _ output: inout IOBuffer
     ) {
         let served = view.ranges.filter { $0.master != nil }
         output.appendArrayHeader(served.count)
@@ -118,14 +150,15 @@ extension RESPSession {
     }
 
     /// A shard for each member that is somewhere.
-    private func append(
-        shardsOf view: ClusterView, _ members: [Member], _ output: inout IOBuffer
+    private static func append(
+        _ client: ClientHandle, shardsOf view: ClusterView, _ members: [Member],
+        _ output: inout IOBuffer
     ) {
         let present = members.indices.filter { view.faces[$0].standing != .away }
         output.appendArrayHeader(present.count)
         for index in present {
             let ranges = view.ranges(of: index)
-            output.appendMapHeader(2, version)
+            output.appendMapHeader(2, client.state.version)
             output.appendBulk("slots")
             output.appendArrayHeader(ranges.count * 2)
             for range in ranges {
@@ -134,7 +167,7 @@ extension RESPSession {
             }
             output.appendBulk("nodes")
             output.appendArrayHeader(1)
-            output.appendMapHeader(7, version)
+            output.appendMapHeader(7, client.state.version)
             output.appendBulk("id")
             output.appendBulk(members[index].id.redisID)
             output.appendBulk("port")

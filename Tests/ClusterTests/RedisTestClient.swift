@@ -1,7 +1,7 @@
 import GrepvineTransport
 
 /// A Redis client of the simplest kind: one command, one reply.
-final class RedisConnection {
+final class RedisTestClient {
     let socket: TCPSocket
     private var pending: [UInt8] = []
 

@@ -2,46 +2,30 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// `GREP pattern [option …]`: one reply with the hits and then how complete they are.
-extension RESPSession {
-    /// What all replies of greps that one connection waits for may hold.
-    static let mostGrepBytes = 16 << 20
+/// `GREP pattern [option …]`. The reply holds the hits, then a summary of their completeness.
+enum GrepCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "grep", -2, "grepvine",
+            "Lines of all documents that match a pattern, and how complete they are: "
+                + GrepOption.table.map { $0.name.uppercased() }.joined(separator: ", ") + "."
+        ) { grep($0, $1, node: &$2, output: &$3) }
+    ]
 
-    func grep(_ arguments: Arguments, node: inout Node, output: inout IOBuffer) {
+    private static func grep(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
         do throws(GrepOptionError) {
-            let ask = try GrepAsk(command: arguments)
-            let id = RequestID(session: self.id, number: queue.next)
-            let collection = GrepCollection(ask.query, started: node.now.instant)
-            queue.append(.grep(collection), version)
-            node.handle(.request(.grep(ask.query), id, deadline: ask.timeout), at: node.now)
+            let grep = try GrepAsk(command: arguments)
+            let collection = GrepCollection(grep.query, started: node.now.instant)
+            let request = client.reserveReply(.grep(collection))
+            node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
         } catch {
-            respond(&output) { $0.appendError("ERR \(error.text)") }
+            client.respond(&output) { $0.appendError("ERR \(error.text)") }
         }
     }
 
-    /// Part of the answer to a grep: the next part is asked for until there is a summary.
-    func collect(_ batch: GrepBatch, _ number: UInt64, node: inout Node, output: inout IOBuffer) {
-        guard let grep = queue.waitingGrep(number) else { return }
-        let (before, wasCut) = (grep.size, grep.isCut)
-        let hasRoom = grep.add(
-            batch.hits, room: Self.mostGrepBytes - grepBytes, isAlone: grepBytes == before)
-        grepBytes += grep.size - before
-        if grep.isCut, !wasCut { node.ground.metrics.grep.repliesCut += 1 }
-        if let summary = batch.summary {
-            grep.end(summary, now: node.now.instant) {
-                node.greps.cursor(at: $0, of: grep.query, node.ground)
-            }
-            _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
-            return flush(&output, node: &node)
-        }
-        let next: Request =
-            hasRoom ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
-        node.handle(
-            .request(next, RequestID(session: id, number: number), deadline: nil), at: node.now)
-    }
-
-    func append(_ grep: GrepCollection, _ version: RESPVersion, to output: inout IOBuffer) {
-        grepBytes -= grep.size
+    static func append(_ grep: GrepCollection, _ version: RESPVersion, to output: inout IOBuffer) {
         output.appendArrayHeader(2)
         switch grep.query.output {
         case .lines: appendLines(of: grep, to: &output)
@@ -60,7 +44,7 @@ extension RESPSession {
     }
 
     /// Key, number and text of each line; with context also what kind of line it is.
-    private func appendLines(of grep: GrepCollection, to output: inout IOBuffer) {
+    private static func appendLines(of grep: GrepCollection, to output: inout IOBuffer) {
         let hasContext = grep.query.before > 0 || grep.query.after > 0
         output.appendArrayHeader(grep.hits.reduce(0) { $0 + $1.lines.count })
         for hit in grep.hits {
@@ -74,7 +58,7 @@ extension RESPSession {
         }
     }
 
-    private func append(
+    private static func append(
         _ summary: GrepSummary, of grep: GrepCollection, _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
@@ -110,7 +94,7 @@ extension GrepAsk {
     private static let equals = UInt8(ascii: "=")
 
     /// Parses `GREP pattern option …`; options are words in any case.
-    init(command arguments: RESPSession.Arguments) throws(GrepOptionError) {
+    init(command arguments: RESPArguments) throws(GrepOptionError) {
         try self.init(pattern: Array(arguments[1]))
         var index = 2
         while index < arguments.count {

@@ -46,7 +46,7 @@ struct SetOptions {
         self.expiration = expiration
     }
 
-    init(_ arguments: RESPSession.Arguments, now: WallTime) throws(RESPArgumentError) {
+    init(_ arguments: RESPArguments, now: WallTime) throws(RESPArgumentError) {
         var index = 3
         while index < arguments.count {
             guard let form = Self.forms[Self.option(arguments[index])],
@@ -67,7 +67,7 @@ struct SetOptions {
     ]
 
     /// Some option asks for what is there.
-    static func needOperation(_ arguments: RESPSession.Arguments) -> Bool {
+    static func needOperation(_ arguments: RESPArguments) -> Bool {
         guard arguments.count > 3 else { return false }
         return (3..<arguments.count).contains { index in
             ["NX", "XX", "IFEQ", "GET", "KEEPTTL"].contains(option(arguments[index]))
@@ -86,7 +86,7 @@ struct ScanOptions {
     var filter = KeyFilter()
 
     static func parse(
-        _ arguments: RESPSession.Arguments
+        _ arguments: RESPArguments
     ) throws(RESPArgumentError) -> ScanOptions {
         guard let cursor = UInt64(String(decoding: arguments[1], as: UTF8.self)) else {
             throw RESPArgumentError(text: "ERR invalid cursor")
@@ -109,5 +109,12 @@ struct ScanOptions {
             }
         }
         return options
+    }
+}
+
+extension String {
+    /// The first 256 bytes of an argument, as UTF-8: enough for any option, name or number.
+    init(argument: UnsafeRawBufferPointer) {
+        self.init(decoding: argument.prefix(256), as: UTF8.self)
     }
 }

@@ -96,14 +96,14 @@ package final class CommandLog {
 
     func count(_ spec: Int) { usage[spec].calls &+= 1 }
 
-    func answered(_ command: AskedCommand, for session: RESPSession, now: Moment) {
+    func answered(_ command: AskedCommand, for session: RedisConnection, now: Moment) {
         let microseconds = max(0, now.instant.nanoseconds - command.began.nanoseconds) / 1000
         usage[command.spec].note(UInt64(microseconds))
         if limits.slowerThan >= 0, microseconds >= limits.slowerThan, limits.mostSlow > 0 {
             keep(
                 Slow(
                     id: nextSlow, time: now.wall, microseconds: microseconds, command: command,
-                    address: session.address, name: session.clientName))
+                    address: session.address, name: session.state.name))
             nextSlow += 1
         }
         if limits.spikesFrom > 0, microseconds / 1000 >= limits.spikesFrom {
@@ -144,12 +144,12 @@ package final class CommandLog {
 
     /// The line that MONITOR shows of a command, and who sees it.
     func line(
-        _ arguments: RESPArguments, from session: RESPSession, now: WallTime
+        _ arguments: RESPArguments, from session: RedisConnection, now: WallTime
     ) -> (text: [UInt8], clients: [UInt64]) {
         let rest = String(now.milliseconds % 1000 * 1000)
         var line = Array(
             ("+\(now.milliseconds / 1000)." + String(repeating: "0", count: 6 - rest.count) + rest
-                + " [\(session.database) \(session.address)]").utf8)
+                + " [\(session.state.database) \(session.address)]").utf8)
         for argument in arguments {
             line += [0x20, 0x22]
             for byte in argument.prefix(Self.longestWord) {

@@ -7,7 +7,7 @@ import Testing
 @testable import NodeTestSupport
 
 @Suite("The Redis face")
-struct RESPSessionTests {
+struct RedisConnectionTests {
     @Test("every command refuses too few and too many arguments and says so")
     func arity() {
         for spec in RESPCommandSpec.table {
@@ -141,7 +141,7 @@ struct RESPSessionTests {
         }
         flood += Array("*2\r\n$4\r\nEC".utf8)
         var answers = [face.send(flood)]
-        #expect(answers[0].utf8.count < RESPSession.pauseOutput + 310_000)
+        #expect(answers[0].utf8.count < RedisConnection.pauseOutput + 310_000)
         while answers.count < 100, let last = answers.last, !last.isEmpty {
             answers.append(face.proceed())
         }

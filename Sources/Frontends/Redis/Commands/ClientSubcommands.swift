@@ -1,0 +1,251 @@
+import GrepvineDistCore
+package import GrepvineEngine
+import GrepvineTransport
+
+/// The subcommands of CLIENT.
+enum ClientSubcommands {
+    static func run(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        let word = String(argument: arguments[1]).uppercased()
+        switch (word, arguments.count) {
+        case ("ID", 2): client.respond(&output) { $0.appendInteger(Int64(clamping: client.id)) }
+        case ("GETNAME", 2):
+            client.respond(&output) {
+                client.state.name.isEmpty
+                    ? $0.appendNull(client.state.version) : $0.appendBulk(client.state.name)
+            }
+        case ("SETNAME", 3):
+            let name = String(argument: arguments[2])
+            guard ClientState.isName(name) else {
+                return client.respond(&output) {
+                    $0.appendError(ErrorReply.badName("Client names"))
+                }
+            }
+            client.state.name = name
+            client.respond(&output) { $0.appendOK() }
+        case ("SETINFO", 4): setInfo(client, arguments, &output)
+        case ("INFO", 2): list(client, ClientFilter(ids: [client.id]), &node)
+        case ("LIST", 2...):
+            do throws(RESPArgumentError) {
+                list(client, try ClientFilter(arguments), &node)
+            } catch {
+                client.respond(&output) { $0.appendError(error.text) }
+            }
+        case ("KILL", 3...): kill(client, arguments, &node, &output)
+        case ("GETREDIR", 2):
+            let target = node.publishing.subscriptions.trackers[client.id]
+            client.respond(&output) {
+                $0.appendInteger(target.map { $0 == client.id ? 0 : Int64(clamping: $0) } ?? -1)
+            }
+        case ("TRACKING", 3...): track(client, arguments, node: &node, &output)
+        case ("TRACKINGINFO", 2): tellTracking(client, node, &output)
+        case ("REPLY", 3):
+            chooseReplies(client, String(argument: arguments[2]).uppercased(), &output)
+        case ("UNBLOCK", 3...4):
+            let how = arguments.count == 4 ? String(argument: arguments[3]).uppercased() : "TIMEOUT"
+            guard let target = UInt64(String(argument: arguments[2])),
+                ["TIMEOUT", "ERROR"].contains(how)
+            else { return client.respond(&output) { $0.appendError("ERR syntax error") } }
+            let isDone = node.unblock(target, withError: how == "ERROR")
+            client.respond(&output) { $0.appendInteger(isDone ? 1 : 0) }
+        case ("CACHING", 3): client.respond(&output) { $0.appendOK() }
+        case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...):
+            client.respond(&output) { $0.appendOK() }
+        case ("HELP", 2):
+            client.respondWithHelp(
+                "CLIENT",
+                [
+                    ("GETNAME", "The name of this connection."), ("ID", "Its id."),
+                    ("GETREDIR", "Who is told what to forget instead of it; -1 for nobody."),
+                    ("INFO", "What CLIENT LIST says about it."),
+                    (
+                        "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | SKIPME <yes|no>",
+                        "Closes connections."
+                    ),
+                    ("LIST [TYPE <type>] [ID <id> [<id> ...]]", "The Redis clients of this node."),
+                    (
+                        "REPLY <ON|OFF|SKIP>",
+                        "Whether commands get replies; SKIP is for the next one."
+                    ),
+                    ("SETINFO <LIB-NAME|LIB-VER> <value>", "Tells which library the client uses."),
+                    ("SETNAME <name>", "Gives this connection a name."),
+                    (
+                        "TRACKING (ON|OFF) [REDIRECT <id>]",
+                        "Tells a client that keeps values to forget them, five times a second."
+                    ),
+                    ("TRACKINGINFO", "Whether it is told so."),
+                    (
+                        "UNBLOCK <id> [TIMEOUT|ERROR]",
+                        "Ends the wait of a client of this node, as in BLPOP."
+                    ),
+                ], &output)
+        default:
+            client.respond(&output) {
+                $0.appendError(
+                    "ERR unknown subcommand or wrong number of arguments for '\(word)'."
+                        + " Try CLIENT HELP.")
+            }
+        }
+    }
+
+    private static func chooseReplies(
+        _ client: ClientHandle, _ word: String, _ output: inout IOBuffer
+    ) {
+        switch word {
+        case "OFF": client.silence = .allCommands
+        case "SKIP":
+            if case .allCommands = client.silence { return }
+            client.silence = .nextCommand(isNew: true)
+        case "ON":
+            client.silence = .none
+            client.respond(&output) { $0.appendOK() }
+        default: client.respond(&output) { $0.appendError("ERR syntax error") }
+        }
+    }
+
+    private static func tellTracking(
+        _ client: ClientHandle, _ node: borrowing Node, _ output: inout IOBuffer
+    ) {
+        let target = node.publishing.subscriptions.trackers[client.id]
+        client.respond(&output) {
+            $0.appendMapHeader(3, client.state.version)
+            $0.appendBulk("flags")
+            $0.appendSetHeader(1, client.state.version)
+            $0.appendBulk(target == nil ? "off" : "on")
+            $0.appendBulk("redirect")
+            $0.appendInteger(target.map { $0 == client.id ? 0 : Int64(clamping: $0) } ?? -1)
+            $0.appendBulk("prefixes")
+            $0.appendArrayHeader(0)
+        }
+    }
+
+    /// Which keys and prefixes it is about makes no difference: all values are to be forgotten.
+    private static func track(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ output: inout IOBuffer
+    ) {
+        let words = arguments.map { String(argument: $0).uppercased() }
+        guard words[2] == "ON" || words[2] == "OFF" else {
+            return client.respond(&output) { $0.appendError("ERR syntax error") }
+        }
+        var target = client.id
+        if let place = words.firstIndex(of: "REDIRECT") {
+            guard place + 1 < words.count, let other = UInt64(words[place + 1]) else {
+                return client.respond(&output) { $0.appendError("ERR syntax error") }
+            }
+            target = other
+        } else if client.state.version == .two, words[2] == "ON" {
+            return client.respond(&output) {
+                $0.appendError(
+                    "ERR CLIENT TRACKING ON without REDIRECT needs RESP3: say HELLO 3 first")
+            }
+        }
+        node.publishing.subscriptions.trackers[client.id] = words[2] == "ON" ? target : nil
+        client.state.isTracking = words[2] == "ON" && target == client.id
+        client.respond(&output) { $0.appendOK() }
+    }
+
+    private static func setInfo(
+        _ client: ClientHandle, _ arguments: RESPArguments, _ output: inout IOBuffer
+    ) {
+        let attribute = String(argument: arguments[2])
+        let value = String(argument: arguments[3])
+        guard ClientState.isName(value) else {
+            return client.respond(&output) { $0.appendError(ErrorReply.badName(attribute)) }
+        }
+        switch attribute.uppercased() {
+        case "LIB-NAME": client.state.library.name = value
+        case "LIB-VER": client.state.library.version = value
+        default:
+            return client.respond(&output) {
+                $0.appendError("ERR Unrecognized option '\(attribute)'")
+            }
+        }
+        client.respond(&output) { $0.appendOK() }
+    }
+
+    /// Only the runtime knows the other connections.
+    private static func list(_ client: ClientHandle, _ filter: ClientFilter, _ node: inout Node) {
+        let number = client.reserveReply(.clients)
+        node.ground.effects.append(.clients(filter, number))
+    }
+
+    /// `CLIENT KILL ADDRESS`, which answers OK, or filters, which answer how many there were.
+    private static func kill(
+        _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) {
+        do throws(RESPArgumentError) {
+            var filter = ClientFilter(ids: nil)
+            if arguments.count == 3 {
+                filter.address = String(argument: arguments[2])
+            } else {
+                filter = try ClientFilter(killing: arguments, by: client.id)
+            }
+            let number = client.reserveReply(arguments.count == 3 ? .killed : .operation)
+            node.ground.effects.append(.disconnect(filter, number))
+        } catch {
+            client.respond(&output) { $0.appendError(error.text) }
+        }
+    }
+}
+
+extension ClientFilter {
+    /// Parses the filters of CLIENT KILL. The asker is left out unless SKIPME is `no`.
+    init(
+        killing arguments: RESPArguments, by asker: UInt64
+    ) throws(RESPArgumentError) {
+        self.init(ids: nil)
+        except = asker
+        guard arguments.count % 2 == 0 else { throw .syntax }
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let value = String(decoding: arguments[index + 1].prefix(64), as: UTF8.self)
+            switch String(decoding: arguments[index].prefix(8), as: UTF8.self).uppercased() {
+            case "ID":
+                guard let id = UInt64(value), id > 0 else {
+                    throw RESPArgumentError(text: "ERR client-id should be greater than 0")
+                }
+                ids = [id]
+            case "ADDR": address = value
+            case "TYPE": isNormal = value.lowercased() == "normal"
+            case "SKIPME": except = value.lowercased() == "no" ? nil : asker
+            default: throw .syntax
+            }
+        }
+    }
+
+    /// Parses CLIENT LIST [TYPE type] [ID id …].
+    init(_ arguments: RESPArguments) throws(RESPArgumentError) {
+        self.init(ids: nil)
+        var index = 2
+        while index < arguments.count {
+            let option = String(decoding: arguments[index].prefix(8), as: UTF8.self).uppercased()
+            guard index + 1 < arguments.count, ["ID", "TYPE"].contains(option) else {
+                throw .syntax
+            }
+            guard option == "ID" else {
+                let type = String(decoding: arguments[index + 1].prefix(16), as: UTF8.self)
+                guard
+                    ["normal", "master", "replica", "slave", "pubsub"].contains(type.lowercased())
+                else { throw RESPArgumentError(text: "ERR Unknown client type '\(type)'") }
+                isNormal = type.lowercased() == "normal"
+                index += 2
+                continue
+            }
+            ids = []
+            index += 1
+            while index < arguments.count {
+                guard let id = UInt64(String(decoding: arguments[index], as: UTF8.self)), id > 0
+                else { throw RESPArgumentError(text: "ERR Invalid client ID") }
+                ids?.append(id)
+                index += 1
+            }
+        }
+    }
+
+    package func accepts(_ id: UInt64, _ address: String) -> Bool {
+        isNormal && ids?.contains(id) ?? true && id != except
+            && self.address ?? address == address
+    }
+}

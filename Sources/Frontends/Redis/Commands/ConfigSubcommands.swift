@@ -1,0 +1,128 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// The subcommands of CONFIG. It has the settings that Redis tools read, under Redis's names; only
+/// a few can be changed at run time.
+enum ConfigSubcommands {
+    private static let changeable = [
+        "slowlog-log-slower-than", "slowlog-max-len", "latency-monitor-threshold",
+    ]
+
+    private static let notifications = "notify-keyspace-events"
+
+    private static func settings(_ client: ClientHandle, _ node: borrowing Node) -> [(
+        name: String, value: String
+    )] {
+        [
+            ("appendonly", "no"), ("bind", ""),
+            ("cluster-enabled", node.ground.configuration.respMode == .cluster ? "yes" : "no"),
+            ("databases", String(Database.count)), ("dir", ""),
+            ("latency-monitor-threshold", String(client.log.limits.spikesFrom)),
+            ("maxclients", String(node.ground.metrics.process.clientLimit)),
+            ("maxmemory", String(node.ground.configuration.limits.memory ?? 0)),
+            ("maxmemory-policy", node.ground.configuration.limits.eviction.rawValue),
+            (notifications, "AKE"),
+            ("port", String(node.ground.configuration.respPort)), ("replica-read-only", "yes"),
+            ("requirepass", ""), ("save", ""),
+            ("slowlog-log-slower-than", String(client.log.limits.slowerThan)),
+            ("slowlog-max-len", String(client.log.limits.mostSlow)), ("tcp-keepalive", "0"),
+            ("timeout", "0"),
+        ]
+    }
+
+    static func run(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        let word = String(argument: arguments[1]).uppercased()
+        switch (word, arguments.count) {
+        case ("GET", 3...):
+            let patterns = arguments.dropFirst(2).map {
+                Array(String(argument: $0).lowercased().utf8)
+            }
+            let found = settings(client, node).filter { name, _ in
+                patterns.contains { RedisGlob.matches($0[...], Array(name.utf8)[...]) }
+            }
+            client.respond(&output) {
+                $0.appendMapHeader(found.count, client.state.version)
+                for (name, value) in found {
+                    $0.appendBulk(name)
+                    $0.appendBulk(value)
+                }
+            }
+        case ("SET", 4...) where arguments.count % 2 == 0: change(client, arguments, &node, &output)
+        case ("RESETSTAT", 2):
+            client.log.forgetUsage(NodeReport.counts(node))
+            client.respond(&output) { $0.appendOK() }
+        case ("HELP", 2):
+            client.respondWithHelp(
+                "CONFIG",
+                [
+                    ("GET <pattern> [<pattern> ...]", "Settings under Redis's names."),
+                    ("RESETSTAT", "INFO counts anew."),
+                    (
+                        "SET <name> <value> [<name> <value> ...]",
+                        "Changes \(changeable.joined(separator: ", "))."
+                    ),
+                ], &output)
+        default: client.rejectSubcommand("CONFIG", word, &output)
+        }
+    }
+
+    /// All of them or none.
+    private static func change(
+        _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) {
+        var limits = client.log.limits
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let name = String(argument: arguments[index]).lowercased()
+            // What it is already, as programs say to be sure of it.
+            if let known = settings(client, node).first(where: { $0.name == name }),
+                known.value == String(argument: arguments[index + 1])
+            {
+                continue
+            }
+            // Who listens hears of them, and nobody else has any trouble with it.
+            if name == notifications,
+                String(argument: arguments[index + 1]).allSatisfy("AKEg$lshzxetd".contains)
+            {
+                continue
+            }
+            guard name != notifications else {
+                return client.respond(&output) {
+                    $0.appendError(
+                        "ERR CONFIG SET failed (possibly related to argument '\(name)') - take no"
+                            + " letters but those of AKEg$lshzxetd: other events are not told")
+                }
+            }
+            guard changeable.contains(name) else {
+                let isKnown = settings(client, node).contains { $0.name == name }
+                return client.respond(&output) {
+                    $0.appendError(
+                        isKnown
+                            ? "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
+                                + " set it when the node starts"
+                            : "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'"
+                    )
+                }
+            }
+            guard let value = Int64(String(argument: arguments[index + 1])), value >= -1,
+                value >= 0 || name == "slowlog-log-slower-than"
+            else {
+                return client.respond(&output) {
+                    $0.appendError(
+                        "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
+                            + " argument couldn't be parsed into an integer, or is negative")
+                }
+            }
+            switch name {
+            case "slowlog-log-slower-than": limits.slowerThan = value
+            case "slowlog-max-len": limits.mostSlow = Int(min(value, 10_000))
+            default: limits.spikesFrom = value
+            }
+        }
+        client.log.change(limits)
+        client.respond(&output) { $0.appendOK() }
+    }
+}

@@ -1,0 +1,200 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// Commands that inspect or change the connection itself.
+enum ConnectionCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec("ping", -1, "connection", "Answers PONG.", traits: .whileListening) {
+            ping($0, $1, output: &$3)
+        },
+        RESPCommandSpec("echo", 2, "connection", "Answers its argument.") {
+            client, arguments, _, output in
+            client.respond(&output) { $0.appendBulk(arguments[1]) }
+        },
+        RESPCommandSpec("hello", -1, "connection", "Chooses the protocol, 2 or 3.") {
+            hello($0, $1, $2, output: &$3)
+        },
+        RESPCommandSpec("auth", -2, "connection", "There are no users yet.", traits: .secret) {
+            auth($0, $1, output: &$3)
+        },
+        RESPCommandSpec("client", -2, "connection", "About this connection.") {
+            ClientSubcommands.run($0, $1, node: &$2, output: &$3)
+        },
+        RESPCommandSpec("select", 2, "connection", "Chooses a database, 0 to 15.") {
+            select($0, $1, output: &$3)
+        },
+        RESPCommandSpec(
+            "reset", 1, "connection", "As if the connection were new.",
+            traits: [.immediate, .whileListening]
+        ) { client, _, node, output in reset(client, node: &node, output: &output) },
+        RESPCommandSpec(
+            "quit", -1, "connection", "Closes the connection.",
+            traits: [.immediate, .whileListening]
+        ) { client, _, _, output in
+            client.respond(&output) { $0.appendOK() }
+            client.close()
+        },
+    ]
+
+    /// Commands that Redis does not have.
+    static let extensionRows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "consistency", -1, "grepvine", "ONE, QUORUM or ALL for this connection."
+        ) { consistency($0, $1, $2, output: &$3) }
+    ]
+
+    /// As in Redis the default user needs no password, and takes any.
+    private static func auth(
+        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+    ) {
+        let isDefault = arguments.count == 3 && String(argument: arguments[1]) == "default"
+        client.respond(&output) {
+            if isDefault {
+                $0.appendOK()
+            } else {
+                $0.appendError(
+                    "ERR AUTH <password> called without any password configured for the default"
+                        + " user. Are you sure your configuration is correct?")
+            }
+        }
+    }
+
+    private static func reset(_ client: ClientHandle, node: inout Node, output: inout IOBuffer) {
+        client.state = ClientState(library: client.state.library)
+        node.publishing.subscriptions.removeAll(of: client.id)
+        client.log.monitor(client.id, isOn: false)
+        client.silence = .none
+        client.respond(&output) { $0.appendSimpleString("RESET") }
+    }
+
+    private static func ping(
+        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+    ) {
+        if client.state.isListening, client.state.version == .two, arguments.count < 3 {
+            return client.respond(&output) {
+                $0.appendArrayHeader(2)
+                $0.appendBulk("pong")
+                if arguments.count == 2 { $0.appendBulk(arguments[1]) } else { $0.appendBulk("") }
+            }
+        }
+        client.respond(&output) {
+            switch arguments.count {
+            case 1: $0.appendPong()
+            case 2: $0.appendBulk(arguments[1])
+            default: $0.appendError("ERR wrong number of arguments for 'ping' command")
+            }
+        }
+    }
+
+    private static func hello(
+        _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
+        output: inout IOBuffer
+    ) {
+        var chosen = client.state.version
+        if arguments.count > 1 {
+            guard let number = UInt8(String(argument: arguments[1])),
+                let asked = RESPVersion(rawValue: number)
+            else {
+                return client.respond(&output) {
+                    $0.appendError("NOPROTO unsupported protocol version")
+                }
+            }
+            chosen = asked
+        }
+        var index = 2
+        var name = client.state.name
+        while index < arguments.count {
+            switch String(argument: arguments[index]).uppercased() {
+            case "SETNAME" where index + 1 < arguments.count:
+                name = String(argument: arguments[index + 1])
+                guard ClientState.isName(name) else {
+                    return client.respond(&output) {
+                        $0.appendError(ErrorReply.badName("Client names"))
+                    }
+                }
+                index += 2
+            case "AUTH"
+            where index + 2 < arguments.count
+                && String(argument: arguments[index + 1]) == "default":
+                index += 3
+            case "AUTH" where index + 2 < arguments.count:
+                return client.respond(&output) {
+                    $0.appendError(
+                        "WRONGPASS invalid username-password pair or user is disabled.")
+                }
+            default:
+                return client.respond(&output) {
+                    $0.appendError(
+                        "ERR Syntax error in HELLO option '\(String(argument: arguments[index]))'")
+                }
+            }
+        }
+        (client.state.version, client.state.name) = (chosen, name)
+        let isCluster = node.ground.configuration.respMode == .cluster
+        client.respond(&output) { greet(client, isCluster: isCluster, &$0) }
+    }
+
+    private static func greet(_ client: ClientHandle, isCluster: Bool, _ output: inout IOBuffer) {
+        output.appendMapHeader(7, client.state.version)
+        let fields = [("server", "redis"), ("version", ServerIdentity.redisVersion)]
+        for (name, value) in fields {
+            output.appendBulk(name)
+            output.appendBulk(value)
+        }
+        output.appendBulk("proto")
+        output.appendInteger(Int(client.state.version.rawValue))
+        output.appendBulk("id")
+        output.appendInteger(Int64(clamping: client.id))
+        output.appendBulk("mode")
+        output.appendBulk(isCluster ? "cluster" : "standalone")
+        output.appendBulk("role")
+        output.appendBulk("master")
+        output.appendBulk("modules")
+        output.appendArrayHeader(0)
+    }
+
+    private static func select(
+        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+    ) {
+        guard let number = Int(String(argument: arguments[1])) else {
+            return client.respond(&output) {
+                $0.appendError("ERR value is not an integer or out of range")
+            }
+        }
+        guard (0..<Database.count).contains(number) else {
+            return client.respond(&output) { $0.appendError("ERR DB index is out of range") }
+        }
+        client.state.database = number
+        client.respond(&output) { $0.appendOK() }
+    }
+
+    /// CONSISTENCY, CONSISTENCY LEVEL, CONSISTENCY READ LEVEL, CONSISTENCY WRITE LEVEL.
+    private static func consistency(
+        _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
+        output: inout IOBuffer
+    ) {
+        if arguments.count == 1 {
+            let read = client.state.readLevel ?? node.ground.configuration.readConsistency
+            let write = client.state.writeLevel ?? node.ground.configuration.writeConsistency
+            return client.respond(&output) {
+                $0.appendMapHeader(2, client.state.version)
+                $0.appendBulk("read")
+                $0.appendBulk(read.rawValue)
+                $0.appendBulk("write")
+                $0.appendBulk(write.rawValue)
+            }
+        }
+        let target = arguments.count == 3 ? String(argument: arguments[1]).uppercased() : "BOTH"
+        guard arguments.count <= 3, let level = Consistency(String(argument: arguments.last!)),
+            ["READ", "WRITE", "BOTH"].contains(target)
+        else {
+            return client.respond(&output) {
+                $0.appendError("ERR CONSISTENCY takes [READ|WRITE] ONE|QUORUM|ALL")
+            }
+        }
+        if target != "WRITE" { client.state.readLevel = level }
+        if target != "READ" { client.state.writeLevel = level }
+        client.respond(&output) { $0.appendOK() }
+    }
+}

@@ -1,0 +1,82 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// Commands for keys of any type: existence, deletion and expiry.
+enum GenericCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec("touch", -2, "generic", "How many keys exist.", keys: KeyPlaces((1, -1, 1)))
+        {
+            DataCommands.read($0, .existing, $1, node: &$2, output: $3)
+        }
+    ]
+
+    /// Handlers that avoid a Paxos round for commands that `Operation.commands` declares.
+    static let shortcuts: [String: RESPCommandSpec.Action] = [
+        "exists": { DataCommands.read($0, .existing, $1, node: &$2, output: $3) },
+        "type": { DataCommands.read($0, .type, $1, node: &$2, output: $3) },
+        "ttl": {
+            DataCommands.read($0, .remaining(milliseconds: false), $1, node: &$2, output: $3)
+        },
+        "pttl": {
+            DataCommands.read($0, .remaining(milliseconds: true), $1, node: &$2, output: $3)
+        },
+        "expiretime": {
+            DataCommands.read($0, .expiryTime(milliseconds: false), $1, node: &$2, output: $3)
+        },
+        "pexpiretime": {
+            DataCommands.read($0, .expiryTime(milliseconds: true), $1, node: &$2, output: $3)
+        },
+        "del": { delete($0, $1, node: &$2, output: $3) },
+        "unlink": { delete($0, $1, node: &$2, output: $3) },
+        "expire": { expire($0, .seconds, $1, node: &$2, output: &$3) },
+        "pexpire": { expire($0, .milliseconds, $1, node: &$2, output: &$3) },
+        "expireat": { expire($0, .timeInSeconds, $1, node: &$2, output: &$3) },
+        "pexpireat": { expire($0, .timeInMilliseconds, $1, node: &$2, output: &$3) },
+        "persist": { persist($0, $1, node: &$2, output: $3) },
+    ]
+
+    private static func delete(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        client.submit(
+            Asking(.deletion, .existing, parts: arguments.count - 1), arguments, node: &node,
+            output: output)
+    }
+
+    /// At ONE an expiry goes the way of other writes. Otherwise it is one step with what it reads.
+    private static func expire(
+        _ client: ClientHandle, _ form: ExpiryForm, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
+    ) {
+        guard client.state.writeLevel == .one else {
+            return DataCommands.operate(
+                client, arguments, isWrite: true, node: &node, output: output)
+        }
+        guard arguments.count == 3 else {
+            return client.respond(&output) {
+                $0.appendError("ERR Unsupported option \(String(argument: arguments[3]))")
+            }
+        }
+        guard let time = form.time(arguments[2], now: node.now.wall) else {
+            return client.respond(&output) {
+                $0.appendError(RESPArgumentError.notInteger.text + "; nothing was written")
+            }
+        }
+        client.submit(
+            Asking(.expiry(.at(time)), .existing, parts: 1), arguments, node: &node, output: output)
+    }
+
+    private static func persist(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        guard client.state.writeLevel == .one else {
+            return DataCommands.operate(
+                client, arguments, isWrite: true, node: &node, output: output)
+        }
+        client.submit(
+            Asking(.expiry(.never), .persisted, parts: 1), arguments, node: &node, output: output)
+    }
+}

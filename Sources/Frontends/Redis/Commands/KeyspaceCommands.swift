@@ -1,0 +1,113 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+import GrepvineTransport
+
+/// Commands that count, list or delete the keys of the whole cluster.
+enum KeyspaceCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec("dbsize", 1, "server", "How many live keys the cluster has.") {
+            countKeys($0, $1, node: &$2, output: $3)
+        },
+        RESPCommandSpec("keys", 2, "generic", "All keys that a pattern matches.") {
+            listKeys($0, $1, node: &$2, output: $3)
+        },
+        RESPCommandSpec("randomkey", 1, "generic", "Some key.") {
+            chooseKey($0, $1, node: &$2, output: $3)
+        },
+        RESPCommandSpec("scan", -2, "generic", "Walks the keys: MATCH, COUNT and TYPE.") {
+            scan($0, $1, node: &$2, output: &$3)
+        },
+        RESPCommandSpec(
+            "flushall", -1, "server", "Deletes every key of the cluster.", write: true
+        ) { flush($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec("flushdb", -1, "server", "The same as FLUSHALL.", write: true) {
+            flush($0, onlyDatabase: true, $1, node: &$2, output: &$3)
+        },
+    ]
+
+    /// DBSIZE.
+    private static func countKeys(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        let filter = KeyFilter(database: client.state.database)
+        start(
+            client, KeyWalk(form: .keyCount, filter: filter, isOfAll: client.state.database > 0),
+            arguments, node: &node, output: output)
+    }
+
+    /// KEYS.
+    private static func listKeys(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        let filter = KeyFilter(pattern: Array(arguments[1]), database: client.state.database)
+        start(
+            client, KeyWalk(form: .allKeys, filter: filter, isOfAll: true), arguments, node: &node,
+            output: output)
+    }
+
+    /// RANDOMKEY.
+    private static func chooseKey(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        var walk = KeyWalk(form: .anyKey, filter: KeyFilter(database: client.state.database))
+        if node.store.liveKeys > 1000 {
+            walk.cursor = node.keyQueries.anyCursor(&node.ground)
+            walk.limit = 16
+        } else {
+            walk.isOfAll = true
+        }
+        start(client, walk, arguments, node: &node, output: output)
+    }
+
+    private static func scan(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        do throws(RESPArgumentError) {
+            var options = try ScanOptions.parse(arguments)
+            options.filter.database = client.state.database
+            start(
+                client,
+                KeyWalk(
+                    form: .keys(options.filter), filter: options.filter, cursor: options.cursor,
+                    limit: options.count),
+                arguments, node: &node, output: output)
+        } catch {
+            client.respond(&output) { $0.appendError(error.text) }
+        }
+    }
+
+    private static func start(
+        _ client: ClientHandle, _ walk: KeyWalk, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        client.submit(
+            Asking(.walk(walk), walk.form, parts: 1, standsAlone: true), arguments, node: &node,
+            output: output)
+    }
+
+    /// FLUSHALL and FLUSHDB. ASYNC and SYNC are the same: the mark is set at once.
+    private static func flush(
+        _ client: ClientHandle, onlyDatabase: Bool = false, _ arguments: RESPArguments,
+        node: inout Node, output: inout IOBuffer
+    ) {
+        guard
+            arguments.dropFirst().allSatisfy({
+                ["SYNC", "ASYNC"].contains(String(argument: $0).uppercased())
+            })
+        else { return client.respond(&output) { $0.appendError(RESPArgumentError.syntax.text) } }
+        var question = Asking.Question.flush
+        if onlyDatabase {
+            let words =
+                [Workspace.emptying]
+                + (client.state.database > 0 ? [String(client.state.database)] : [])
+            question = .program(Program(.command(words.map { Array($0.utf8) })))
+        }
+        client.submit(
+            Asking(question, .operation, parts: 1, standsAlone: true), arguments, node: &node,
+            output: output)
+    }
+}

@@ -1,0 +1,132 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// Pub/Sub commands. Messages reach subscribers on every node.
+enum PubSubCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "subscribe", -2, "pubsub", "Hears what is published to channels.",
+            traits: .whileListening
+        ) { subscribe($0, to: .channel, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "psubscribe", -2, "pubsub", "Hears of all channels that match.", traits: .whileListening
+        ) { subscribe($0, to: .pattern, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "unsubscribe", -1, "pubsub", "Hears of channels no more, or of none.",
+            traits: .whileListening
+        ) { unsubscribe($0, from: .channel, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "punsubscribe", -1, "pubsub", "Hears of them no more.", traits: .whileListening
+        ) { unsubscribe($0, from: .pattern, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "ssubscribe", -2, "pubsub", "Hears what SPUBLISH tells to channels.",
+            traits: .whileListening
+        ) { subscribe($0, to: .shard, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "sunsubscribe", -1, "pubsub", "Hears of such channels no more, or of none.",
+            traits: .whileListening
+        ) { unsubscribe($0, from: .shard, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "spublish", 3, "pubsub",
+            "Tells all clients that listen with SSUBSCRIBE, at whichever node."
+        ) { publish($0, toShard: true, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "publish", 3, "pubsub", "Tells all clients that listen, at whichever node."
+        ) { publish($0, $1, node: &$2, output: &$3) },
+        RESPCommandSpec(
+            "pubsub", -2, "pubsub",
+            "CHANNELS, NUMSUB and NUMPAT of all nodes, SHARDCHANNELS and SHARDNUMSUB."
+        ) {
+            pubsub($0, $1, node: &$2, output: &$3)
+        },
+    ]
+
+    /// SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
+    private static func subscribe(
+        _ client: ClientHandle, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
+        node: inout Node, output: inout IOBuffer
+    ) {
+        for name in arguments.dropFirst() {
+            guard node.publishing.subscriptions.count(of: client.id) < Subscriptions.mostPerClient
+            else {
+                return client.respond(&output) { $0.appendError("ERR too many subscriptions") }
+            }
+            node.publishing.subscribe(client.id, to: kind, Array(name), &node.ground)
+            client.state.isListening = true
+            confirm(client, kind, "subscribe", Array(name), node, &output)
+        }
+    }
+
+    /// UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
+    private static func unsubscribe(
+        _ client: ClientHandle, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
+        node: inout Node, output: inout IOBuffer
+    ) {
+        let names =
+            arguments.count > 1
+            ? arguments.dropFirst().map { Array($0) }
+            : node.publishing.subscriptions.names(kind, of: client.id)
+        for name in names {
+            node.publishing.subscriptions.remove(kind, name, of: client.id)
+            confirm(client, kind, "unsubscribe", name, node, &output)
+        }
+        if names.isEmpty { confirm(client, kind, "unsubscribe", nil, node, &output) }
+        client.state.isListening = node.publishing.subscriptions.count(of: client.id) > 0
+    }
+
+    /// PUBLISH and SPUBLISH.
+    private static func publish(
+        _ client: ClientHandle, toShard: Bool = false, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
+    ) {
+        guard arguments[1].count <= Workspace.longestChannel else {
+            return client.respond(&output) {
+                $0.appendError("ERR a channel has at most \(Workspace.longestChannel) bytes")
+            }
+        }
+        let number = client.reserveReply(.operation)
+        let mark = toShard ? Subscriptions.shardMark : []
+        node.publishing.publish(
+            Array(arguments[2]), to: mark + Array(arguments[1]), number, &node.ground)
+    }
+
+    private static func confirm(
+        _ client: ClientHandle, _ kind: Subscriptions.Kind, _ word: String, _ name: [UInt8]?,
+        _ node: borrowing Node, _ output: inout IOBuffer
+    ) {
+        let count = node.publishing.subscriptions.count(of: client.id, besides: kind)
+        let letter = kind == .channel ? "" : kind == .pattern ? "p" : "s"
+        client.respond(&output) {
+            $0.appendPushHeader(3, client.state.version)
+            $0.appendBulk(letter + word)
+            if let name { $0.appendBulk(name) } else { $0.appendNull(client.state.version) }
+            $0.appendInteger(count)
+        }
+    }
+
+    /// PUBSUB CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS and SHARDNUMSUB, of the clients of all nodes.
+    private static func pubsub(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        let word = String(argument: arguments[1]).uppercased()
+        let names = arguments.dropFirst(2).map { Array($0) }
+        let question: SubscribersQuestion
+        switch (word, names.count) {
+        case ("CHANNELS", 0...1): question = .matching(names.first)
+        case ("NUMSUB", _): question = .channels(names)
+        case ("NUMPAT", 0): question = .patterns
+        case ("SHARDCHANNELS", 0...1):
+            question = .matching(Subscriptions.shardMark + (names.first ?? [UInt8(ascii: "*")]))
+        case ("SHARDNUMSUB", _): question = .channels(names.map { Subscriptions.shardMark + $0 })
+        default:
+            return client.respond(&output) {
+                $0.appendError(
+                    "ERR unknown subcommand or wrong number of arguments for '\(word)'. Try PUBSUB"
+                        + " HELP.")
+            }
+        }
+        let number = client.reserveReply(.operation)
+        node.publishing.survey(question, number, &node.ground)
+    }
+}

@@ -1,0 +1,89 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.
+enum StringCommands {
+    static let rows: [RESPCommandSpec] = [
+        RESPCommandSpec("mget", -2, "string", "The values of keys.", keys: KeyPlaces((1, -1, 1))) {
+            DataCommands.read($0, .values, $1, node: &$2, output: $3)
+        },
+        RESPCommandSpec(
+            "mset", -3, "string", "Sets keys, each on its own.", write: true,
+            keys: KeyPlaces((1, -1, 2))
+        ) { setPairs($0, $1, node: &$2, output: &$3) },
+    ]
+
+    /// Handlers that avoid a Paxos round for commands that `Operation.commands` declares.
+    static let shortcuts: [String: RESPCommandSpec.Action] = [
+        "get": { DataCommands.read($0, .get, $1, node: &$2, output: $3) },
+        "strlen": { DataCommands.read($0, .length, $1, node: &$2, output: $3) },
+        "set": { set($0, $1, node: &$2, output: &$3) },
+        "setex": { set($0, expiring: .seconds, $1, node: &$2, output: &$3) },
+        "psetex": { set($0, expiring: .milliseconds, $1, node: &$2, output: &$3) },
+    ]
+
+    private static func set(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        guard !SetOptions.needOperation(arguments) else {
+            return DataCommands.operate(
+                client, arguments, isWrite: true, node: &node, output: output)
+        }
+        do throws(RESPArgumentError) {
+            let options = try SetOptions(arguments, now: node.now.wall)
+            client.submit(
+                Asking(.set(options), .ok, parts: 1), arguments, node: &node, output: output)
+        } catch {
+            client.respond(&output) { $0.appendError(error.text) }
+        }
+    }
+
+    /// SETEX and PSETEX.
+    private static func set(
+        _ client: ClientHandle, expiring form: ExpiryForm, _ arguments: RESPArguments,
+        node: inout Node, output: inout IOBuffer
+    ) {
+        let now = node.now.wall
+        guard let time = form.time(arguments[2], now: now) else {
+            return client.respond(&output) { $0.appendError(RESPArgumentError.notInteger.text) }
+        }
+        guard time > now else {
+            let name = String(argument: arguments[0]).lowercased()
+            return client.respond(&output) {
+                $0.appendError(RESPArgumentError.badExpiry(of: name).text)
+            }
+        }
+        let options = SetOptions(value: 3, expiration: .at(time))
+        client.submit(Asking(.set(options), .ok, parts: 1), arguments, node: &node, output: output)
+    }
+
+    /// MSET.
+    private static func setPairs(
+        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+    ) {
+        guard arguments.count % 2 == 1 else {
+            return client.respond(&output) {
+                $0.appendError("ERR wrong number of arguments for 'mset' command")
+            }
+        }
+        if let refused = refusal(ofPairs: arguments, node) {
+            return client.respond(&output) { $0.appendError(refused) }
+        }
+        client.submit(
+            Asking(.pair, .ok, parts: arguments.count / 2), arguments, node: &node, output: output)
+    }
+
+    /// What is wrong with some key or value is said before any other is written.
+    private static func refusal(ofPairs arguments: RESPArguments, _ node: borrowing Node) -> String?
+    {
+        for place in stride(from: 1, to: arguments.count, by: 2) {
+            if let failure = node.ground.refusal(ofKey: arguments[place].count)
+                ?? node.ground.refusal(ofValue: arguments[place + 1].count)
+            {
+                return ErrorReply.text(for: failure)
+            }
+        }
+        return nil
+    }
+}

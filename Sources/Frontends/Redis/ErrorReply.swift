@@ -1,0 +1,31 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+
+/// The texts of error replies that several commands share.
+enum ErrorReply {
+    static let wrongType =
+        "WRONGTYPE Operation against a key holding the wrong kind of value"
+
+    static func noRoom(_ node: borrowing Node) -> String {
+        node.ground.store.keeper?.refuses == true
+            ? "OOM the disk of this node has no room for this value; nothing was written"
+            : "OOM command not allowed when used memory > 'max-memory'; nothing was written"
+    }
+
+    /// Redis clients look at the first word of an error.
+    static func text(for failure: Failure) -> String {
+        let word =
+            switch failure.code {
+            case .unavailable, .timedOut, .stale: "NOREPLICAS"
+            case .overloaded: "OOM"
+            case .notReady: "CLUSTERDOWN"
+            default: "ERR"
+            }
+        return "\(word) \(failure.message)"
+    }
+
+    static func badName(_ what: String) -> String {
+        "ERR \(what) cannot contain spaces, newlines or special characters."
+    }
+}

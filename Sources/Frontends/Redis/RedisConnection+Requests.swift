@@ -1,0 +1,239 @@
+import GrepvineDistCore
+package import GrepvineEngine
+import GrepvineStorage
+import GrepvineTransport
+
+/// Sends the requests of a command to the node, and follow-up requests when a response is partial.
+extension RedisConnection {
+    /// Queues a reply and makes the requests that it needs, as many as there is room for. Answers
+    /// that come at once are among the effects like all others.
+    func ask(
+        _ asking: Asking, _ arguments: RESPArguments, node: inout Node, output: borrowing IOBuffer
+    ) {
+        var asking = asking
+        asking.first = queue.next
+        if !begin(&asking, arguments, node: &node, output: output) {
+            self.asking = asking
+        }
+    }
+
+    /// Goes on with the command at the head of the input. False as long as it must wait.
+    func proceed(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) -> Bool {
+        guard var asking else { return true }
+        self.asking = nil
+        queue.isSilent = !silence.isNone
+        defer { queue.isSilent = false }
+        let start = UnsafeRawPointer(input.readable.baseAddress!)
+        let isWhole = asking.places.withUnsafeBufferPointer { places in
+            begin(&asking, RESPArguments(of: start, places), node: &node, output: output)
+        }
+        guard isWhole else {
+            self.asking = asking
+            return false
+        }
+        input.consume(asking.length)
+        if case .nextCommand = silence { silence = .none }
+        flush(&output, node: &node)
+        return !isOver
+    }
+
+    /// A client that reads gets all that it asks for, however much that is; one that does not is
+    /// kept from asking for more (W6).
+    private func begin(
+        _ asking: inout Asking, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) -> Bool {
+        while asking.begun < asking.parts {
+            if asking.hasFailed {
+                queue.endCommand(asking.form, state.version)
+                return true
+            }
+            guard queue.hasRoom, output.count < Self.pauseOutput else { return false }
+            guard !asking.standsAlone || asking.begun > 0 || queue.isEmpty else { return false }
+            guard node.hasRoom else {
+                isStarved = true
+                return false
+            }
+            let id = RequestID(session: self.id, number: queue.next)
+            if asking.standsAlone { standingAlone = id.number }
+            let index = asking.begun
+            asking.begun += 1
+            switch asking.question {
+            case .walk(let walk): begin(walk, id, node: &node)
+            case .program(let program):
+                programs[id.number] = program
+                queue.append(asking.form, state.version)
+                node.run(program, id)
+            default:
+                if case .operation(_, _, let program?) = asking.question {
+                    programs[id.number] = program
+                }
+                let (request, size) = request(asking.question, index, arguments, node)
+                queue.append(
+                    asking.form, state.version, isLast: asking.begun == asking.parts, size: size)
+                node.handle(.request(request, id, deadline: nil), at: node.now)
+            }
+        }
+        return true
+    }
+
+    /// One request of a command, and how many bytes it will hold until it is answered.
+    private func request(
+        _ question: Asking.Question, _ index: Int, _ arguments: RESPArguments,
+        _ node: borrowing Node
+    ) -> (Request, Int) {
+        switch question {
+        case .operation(let operation, let place, _):
+            return step(operation, on: arguments[place], node)
+        case .watch: return step(Operation("exists"), on: arguments[index + 1], node)
+        case .set(let options):
+            let value = arguments[options.value]
+            return (
+                .set(
+                    Key(Array(arguments[1])), value: Array(value), .bytes, options.expiration,
+                    state.writeLevel), value.count
+            )
+        case .pair:
+            let value = arguments[index * 2 + 2]
+            return (
+                .set(
+                    Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
+                    state.writeLevel), value.count
+            )
+        case .flush, .program, .walk: return (.flush, 0)
+        case .explanation: return (.explain(Key(Array(arguments[1]))), 0)
+        case .value, .deletion, .expiry: break
+        }
+        let key = Key(Array(arguments[index + 1]))
+        let size = node.expectedBytes(arguments[index + 1])
+        switch question {
+        case .deletion: return (.delete(key, state.writeLevel), size)
+        case .expiry(let expiration): return (.expire(key, expiration, state.writeLevel), size)
+        default: return (.get(key, state.readLevel), size)
+        }
+    }
+
+    private func step(
+        _ operation: Operation, on key: UnsafeRawBufferPointer, _ node: borrowing Node
+    ) -> (Request, Int) {
+        // What waits behind others about its key holds nothing but itself, and is done with them.
+        let isNext = node.isFree(key, for: id)
+        return (
+            .operate(Key(Array(key)), operation),
+            isNext ? max(operation.size, node.expectedBytes(key)) : operation.size
+        )
+    }
+
+    /// KEYS and DBSIZE take all pages, SCAN one.
+    private func begin(_ walk: KeyWalk, _ request: RequestID, node: inout Node) {
+        queue.append(walk.form, state.version)
+        if case .anyKey = walk.form {
+            collections[request.number] = KeyCollection(
+                walk.filter, needsOne: true, isOfAll: walk.isOfAll)
+        } else if walk.isOfAll {
+            collections[request.number] = KeyCollection(walk.filter)
+        }
+        if case .keyCount = walk.form, !walk.isOfAll {
+            return node.keyQueries.count(request, &node.ground)
+        }
+        node.keyQueries.scan(
+            from: walk.cursor, limit: walk.limit, kind: walk.filter.kind, request, &node.ground)
+    }
+
+    /// True when the page belongs to a KEYS that goes on.
+    func collect(_ page: inout KeysPage, _ number: UInt64, node: inout Node) -> Bool {
+        guard var collection = collections[number] else { return false }
+        collection.add(page)
+        guard collection.goesOn(behind: page) else {
+            collections[number] = nil
+            if var program = programs[number] {
+                program.names[collection.filter.pattern ?? []] = collection.keys
+                programs[number] = program
+                node.run(program, RequestID(session: id, number: number))
+                return true
+            }
+            page.keys = collection.keys
+            if collection.needsOne, !page.keys.isEmpty {
+                let place = node.keyQueries.anyNumber(&node.ground) % UInt64(page.keys.count)
+                page.keys = [page.keys[Int(place)]]
+            }
+            page.count = collection.isFull ? KeysPage.refusal.count : UInt64(page.keys.count)
+            return false
+        }
+        collections[number] = collection
+        node.keyQueries.scan(
+            from: page.cursor, limit: KeyWalk.keysPerPage, RequestID(session: id, number: number),
+            &node.ground)
+        return true
+    }
+
+    /// A program needs the names of keys: then it begins anew.
+    package func find(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
+        let isOfAll = pattern == Array(Workspace.otherDatabases.utf8)
+        collections[number] = KeyCollection(
+            KeyFilter(
+                pattern: pattern, database: isOfAll ? nil : state.database, isForScript: true))
+        node.keyQueries.scan(
+            from: 0, limit: KeyWalk.keysPerPage, RequestID(session: id, number: number),
+            &node.ground)
+    }
+
+    /// A script that turns out to touch more than its one key goes on as a program.
+    func goesOn(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
+        guard var program = programs[number] else { return false }
+        let request = RequestID(session: id, number: number)
+        switch response {
+        case .operated(.error(ScriptRun.needsMore), _): break
+        // FLUSHDB goes on in steps, or has found that there is nothing but this database.
+        case .operated(Workspace.isNotDone, _):
+            program.names = [:]
+            programs[number] = program
+        case .operated(Workspace.isOnlyDatabase, _):
+            programs[number] = nil
+            node.handle(.request(.flush, request, deadline: nil), at: node.now)
+            return true
+        default:
+            programs[number] = nil
+            return false
+        }
+        node.run(program, request)
+        return true
+    }
+
+    /// A value has become so long a moment ago that some of its elements are in other records. The
+    /// node knows how to find them.
+    func readsPieces(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
+        guard let (operation, key) = queue.waitingReading(number) else { return false }
+        var value: StoredValue? = StoredValue(entry.value, entry.contentType, expiry: entry.expiry)
+        _ = encoder.result(of: operation, on: &value)
+        guard value?.wanted.isEmpty == false else { return false }
+        node.noteLong(key)
+        let id = RequestID(session: id, number: number)
+        node.handle(.request(.operate(key, operation), id, deadline: nil), at: node.now)
+        return true
+    }
+
+    /// What all replies of greps that one connection waits for may hold.
+    private static let mostGrepBytes = 16 << 20
+
+    /// Part of the answer to a grep: the next part is asked for until there is a summary.
+    func collect(_ batch: GrepBatch, _ number: UInt64, node: inout Node, output: inout IOBuffer) {
+        guard let grep = queue.waitingGrep(number) else { return }
+        let (before, wasCut) = (grep.size, grep.isCut)
+        let hasRoom = grep.add(
+            batch.hits, room: Self.mostGrepBytes - grepBytes, isAlone: grepBytes == before)
+        grepBytes += grep.size - before
+        if grep.isCut, !wasCut { node.ground.metrics.grep.repliesCut += 1 }
+        if let summary = batch.summary {
+            grep.end(summary, now: node.now.instant) {
+                node.greps.cursor(at: $0, of: grep.query, node.ground)
+            }
+            _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
+            return flush(&output, node: &node)
+        }
+        let next: Request =
+            hasRoom ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
+        node.handle(
+            .request(next, RequestID(session: id, number: number), deadline: nil), at: node.now)
+    }
+}
