@@ -20,7 +20,7 @@ extension Client {
         let entry = try await ask(
             .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast),
             of: .owner(Partition(of: key)), timeout: timeout)
-        return try await whole(entry, of: key, consistency, timeout)
+        return try await reassembled(entry, of: key, consistency, timeout)
     }
 
     /// The values of several keys; those without one are left out. They are asked for all at once,
@@ -57,7 +57,7 @@ extension Client {
             throw error
         }
         for (key, entry) in entries where entry.contentType.hasPieces {
-            entries[key] = try await whole(entry, of: key, consistency, timeout)
+            entries[key] = try await reassembled(entry, of: key, consistency, timeout)
         }
         return entries
     }

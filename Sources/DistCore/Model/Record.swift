@@ -45,7 +45,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     package var isLongTable: Bool { [.longHash, .longSet, .longSortedSet].contains(self) }
 
     /// What a collection with pieces is to clients.
-    var whenShort: ContentType {
+    package var whenShort: ContentType {
         switch self {
         case .longList: .list
         case .longHash: .hash

@@ -188,7 +188,7 @@ extension StoredValue {
 
     /// All elements of a collection in pieces as a short one. Nil when pieces are missing, which
     /// are then wanted; when none are, the value is damaged.
-    package mutating func joined() -> StoredValue? {
+    mutating func joined() -> StoredValue? {
         var whole: [UInt8]?
         if let list = LongList(of: self) {
             whole = self.whole(list)

@@ -17,7 +17,9 @@ package struct Operation: Hashable, Sendable {
     package var isSettling: Bool { words.isEmpty }
 
     /// Whether it can be done in one step with others (`init(together:if:)`).
-    package var mayJoin: Bool { !isScript && !isSettling && name != "together" }
+    package var mayJoin: Bool {
+        !isScript && !isSettling && !isCollectionRead && name != "together"
+    }
 
     /// A script with its arguments, which needs an interpreter: `eval TEXT ARGUMENT…`.
     package var isScript: Bool { words.count > 1 && words[0].elementsEqual("eval".utf8) }
@@ -65,7 +67,7 @@ package struct Operation: Hashable, Sendable {
     private static let readers = Set(commands.lazy.filter { !$0.isWrite }.map(\.name))
 
     /// Whether it may change the value. It may also find that there is nothing to change.
-    package var mayWrite: Bool { !Self.readers.contains(name) }
+    package var mayWrite: Bool { !Self.readers.contains(name) && !isCollectionRead }
 
     /// Changes the value, or answers an error and leaves it as it is.
     package func apply(to value: inout StoredValue?, _ context: Context) -> OperationReply {

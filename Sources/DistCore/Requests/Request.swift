@@ -39,7 +39,8 @@ extension Request {
     /// Streams are tied to their connection, except for the request that opens one.
     package var isRead: Bool {
         switch self {
-        case .set, .delete, .expire, .operate, .flush, .keyring(.change): false
+        case .set, .delete, .expire, .flush, .keyring(.change): false
+        case .operate(_, let command): command.isCollectionRead
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
             .keyring(.list), .repair, .chaos, .condition:
             true

@@ -103,6 +103,13 @@ extension Operations {
         var answers: [OperationReply] = []
         for waiting in batch {
             let operation = waiting.operation
+            if let read = CollectionRead(operation) {
+                // It is concurrent with the other commands, so it may take effect before them.
+                var source = before
+                answers.append(read.reply(from: &source, version: version))
+                wants.take(from: &source)
+                continue
+            }
             context.microseconds = microseconds(at: ground.now.wall)
             if operation.asksForVersion, value != before { context.version = nil }
             answers.append(

@@ -25,11 +25,8 @@ extension Operations {
         guard let deadline = lines[list]?.round?.deadline else { return }
         var missing: [[UInt8]] = []
         for name in names {
-            // No piece is ever written twice.
-            let stored = ground.stored(
-                LongList.key(of: name, in: list), Partition(of: list))
-            if let stored, stored.kind == .value, stored.contentType.isPiece {
-                lines[list]?.round?.pieces.texts[name] = stored.value
+            if let chunk = Self.localChunk(name, of: list, &ground) {
+                lines[list]?.round?.pieces.texts[name] = chunk
             } else {
                 missing.append(name)
             }
@@ -42,6 +39,13 @@ extension Operations {
                 LongList.key(of: name, in: list), under: nil, for: .piece(list, name),
                 until: deadline)
         }
+    }
+
+    /// This replica's copy of a chunk. A chunk is never written twice, so any copy is current.
+    static func localChunk(_ name: [UInt8], of key: Key, _ ground: inout Ground) -> [UInt8]? {
+        let stored = ground.stored(LongList.key(of: name, in: key), Partition(of: key))
+        guard let stored, stored.kind == .value, stored.contentType.isPiece else { return nil }
+        return stored.value
     }
 
     mutating func hasRead(

@@ -82,7 +82,13 @@ extension Node {
                 purpose: .expire(ExpiryChange(request: id, expiration: expiration, level: level)),
                 deadline: end, &ground)
         case .operate(let key, let operation):
-            guard accepts(key, id), ground.knowsTime(id) else { return }
+            guard accepts(key, id) else { return }
+            if let read = CollectionRead(operation), ground.isOwner(of: Partition(of: key)),
+                let page = read.reply(localChunk: { Operations.localChunk($0, of: key, &ground) })
+            {
+                return ground.reply(.operated(page, .zero), to: id)
+            }
+            guard ground.knowsTime(id) else { return }
             let more = operation.mayJoin ? ground.order.takeOperations(id.line) : []
             guard !more.isEmpty else {
                 return operations.operate(operation, on: key, .client(id), until: end, &ground)

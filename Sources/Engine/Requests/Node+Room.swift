@@ -42,6 +42,8 @@ extension Node {
     package func expectedBytes(_ request: Request) -> Int? {
         switch request {
         case .set(_, let value, _, _, _, _): value.count
+        case .operate(_, let command) where command.isCollectionRead:
+            command.size + CollectionRead.maxPageSize
         case .operate(let key, let operation):
             operation.size + key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .get(let key, _, _), .delete(let key, _, _), .expire(let key, _, _):

@@ -1,0 +1,52 @@
+/// The reply to a `CollectionRead`: consecutive bytes of the collection's text.
+package struct CollectionPage: Hashable, Sendable {
+    /// The reply instead of a page when a chunk is missing or the key has no root any more.
+    package static let staleRoot = OperationReply.status("stale root")
+    /// The reply instead of a page when the value has a root's content type but is not a root.
+    package static let invalidRoot = OperationReply.status("invalid root")
+
+    package let bytes: [UInt8]
+    /// The cursor of the next page; nil on the last page.
+    package let next: Int?
+    /// The root that the node has read, if the request had none.
+    package var root: Entry?
+
+    package init(bytes: [UInt8], next: Int?, root: Entry? = nil) {
+        self.bytes = bytes
+        self.next = next
+        self.root = root
+    }
+
+    package var reply: OperationReply {
+        var fields: [OperationReply] = [.bytes(bytes), next.map { .count($0) } ?? .null]
+        if let root {
+            fields += [
+                .bytes(root.value), .count(Int(root.contentType.rawValue)),
+                .text(root.version.description),
+                root.expiry.map { .integer($0.milliseconds) } ?? .null,
+            ]
+        }
+        return .array(fields)
+    }
+
+    /// Nil for a reply that is not a page.
+    package init?(_ reply: OperationReply) {
+        let fields = reply.elements
+        guard fields.count == 2 || fields.count == 6, case .bytes(let bytes) = fields[0] else {
+            return nil
+        }
+        self.init(bytes: bytes, next: Self.integer(fields[1]).map { Int(clamping: $0) })
+        guard fields.count == 6 else { return }
+        guard case .bytes(let value) = fields[2], case .bytes(let text) = fields[4],
+            let type = Self.integer(fields[3]).flatMap({ UInt8(exactly: $0) }),
+            let version = Version(String(decoding: text, as: UTF8.self))
+        else { return nil }
+        root = Entry(
+            value: value, contentType: ContentType(rawValue: type), version: version,
+            expiry: Self.integer(fields[5]).map { WallTime(milliseconds: $0) }, mayBeStale: false)
+    }
+
+    private static func integer(_ field: OperationReply) -> Int64? {
+        if case .integer(let number) = field { number } else { nil }
+    }
+}

@@ -1,0 +1,107 @@
+import GrepvineServer
+import Testing
+
+@testable import GrepvineClient
+
+/// Collections that a node stores in chunks, read by the Swift client.
+@Suite("Reads of chunked collections", .timeLimit(.minutes(2)))
+struct ChunkedCollectionTests {
+    private static let elements = (0..<600).map { "element number \($0)" }
+
+    /// A node with small chunks, and a client whose frames are smaller than the collections.
+    private func withNode(
+        chunkSize: Int = 1024, _ body: (Client) async throws -> Void
+    ) async throws {
+        var node = ServerConfiguration()
+        node.listenHost = FakeNode.unusedHost()
+        (node.port, node.respPort, node.httpPort) = (0, nil, nil)
+        node.node.limits.listPiece = chunkSize
+        try await withServer(node) { server in
+            var configuration = ClientConfiguration(seeds: [server.address])
+            configuration.maxFrame = chunkSize * 8
+            try await withClient(configuration, body)
+        }
+    }
+
+    @discardableResult
+    private func run(
+        _ command: Operation, on key: Key, _ client: Client
+    ) async throws -> OperationReply {
+        try await client.ask(.outcome(of: command, on: key), at: nil, timeout: nil).reply
+    }
+
+    private func root(of key: Key, _ client: Client) async throws -> Entry {
+        try #require(try await client.ask(.entry(of: key, nil), at: nil, timeout: nil))
+    }
+
+    /// Adds all elements with one of Redis's commands.
+    private func fill(_ key: Key, with name: String, _ client: Client) async throws {
+        for (index, element) in Self.elements.enumerated() {
+            let command =
+                switch name {
+                case "hset": Operation(name, element, "\(index)")
+                case "zadd": Operation(name, "\(-index)", element)
+                case "xadd": Operation(name, "\(index + 1)-0", "field", element)
+                default: Operation(name, element)
+                }
+            try await run(command, on: key, client)
+        }
+        if name == "xadd" { try await run(Operation("xtrim", "MAXLEN", "597"), on: key, client) }
+    }
+
+    @Test(
+        "every kind of read returns the elements that the collection has without chunks",
+        arguments: ["rpush", "hset", "sadd", "zadd", "xadd"])
+    func allElements(_ name: String) async throws {
+        var expected: Entry?
+        try await withNode(chunkSize: 1 << 20) { client in
+            try await fill("k", with: name, client)
+            expected = try await root(of: "k", client)
+        }
+        // Hashes and sets have no order.
+        func lines(_ entry: Entry?) -> [Substring] {
+            let lines = entry?.text?.split(separator: "\n") ?? []
+            return name == "hset" || name == "sadd" ? lines.sorted() : lines
+        }
+        try await withNode { client in
+            try await fill("k", with: name, client)
+            let root = try await root(of: "k", client)
+            #expect(root.contentType.hasPieces)
+            let entries = [
+                try await client.get("k"), try await client.get("k", consistency: .one),
+                try await client.get(["k", "other"])["k"], try await client.session().get("k"),
+            ]
+            for entry in entries {
+                #expect(lines(entry) == lines(expected))
+                #expect(entry?.contentType == expected?.contentType)
+                #expect(entry?.version == root.version)
+            }
+        }
+    }
+
+    @Test("a read whose chunks were replaced returns the newer version")
+    func replacedChunks() async throws {
+        try await withNode { client in
+            try await fill("k", with: "rpush", client)
+            let stale = try await root(of: "k", client)
+            try await run(Operation("ltrim", "100", "-1"), on: "k", client)
+            let current = try await root(of: "k", client)
+            let entry = try await client.reassembled(stale, of: "k", nil, nil)
+            #expect(entry?.text == Self.elements[100...].map { $0 + "\n" }.joined())
+            #expect(entry?.version == current.version)
+        }
+    }
+
+    @Test("a missing chunk is an error and not a shorter collection")
+    func missingChunk() async throws {
+        try await withNode { client in
+            try await fill("k", with: "rpush", client)
+            // The second line of a root begins with the name of the first chunk.
+            let lines = try await root(of: "k", client).value.split(separator: UInt8(ascii: "\n"))
+            let name = lines[1].split(separator: UInt8(ascii: "\t"))[0]
+            #expect(try await client.delete(Key(Array("k#".utf8) + name)).existed)
+            let failure = await thrown { try await client.get("k") }
+            #expect(failure?.code == .conflict)
+        }
+    }
+}
