@@ -49,7 +49,8 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 
 /// What all that belongs to a node stands on.
 let below: [Target.Dependency] = [
-    "GrepvineDistCore", "GrepvineGossip", "GrepvineSearch", "GrepvineStorage", "GrepvineTransport",
+    "GrepvineDistCore", "GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch", "GrepvineStorage",
+    "GrepvineTransport",
 ]
 /// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
 let nodeModules: [Target.Dependency] = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
@@ -66,6 +67,7 @@ let package = Package(
     targets: [
         // Pure: values in, values out.
         library("DistCore", safe: true, with: inlining),
+        library("DataTypes", safe: true, ["GrepvineDistCore"], with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Search", safe: true, ["GrepvineDistCore"], with: alwaysOptimised),
         // Edges: memory and sockets.
@@ -117,6 +119,7 @@ let package = Package(
             path: "Sources/CMsgpack"),
         // Tests mirror Sources.
         tests("DistCore", ["GrepvineDistCore"]),
+        tests("DataTypes", ["GrepvineDataTypes", "GrepvineDistCore"]),
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
         tests("Search", ["GrepvineSearch", "GrepvineDistCore"]),
         tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CLinux"]),
@@ -135,7 +138,7 @@ let package = Package(
             "Simulation",
             [
                 "grepvine-sim", "GrepvineSimulation", "GrepvineDistCore", "GrepvineGossip",
-                "GrepvineEngine", "GrepvineStorage",
+                "GrepvineEngine", "GrepvineStorage", "GrepvineDataTypes",
             ]),
         tests("Cluster", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "CLinux"]),
         tests("Repository", []),

@@ -2,7 +2,7 @@ import Testing
 
 /// Which modules the sources of each folder may import: mains → whole → edges → pure → DistCore.
 enum ImportGraph {
-    private static let pure: Set = ["GrepvineGossip", "GrepvineSearch"]
+    private static let pure: Set = ["GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch"]
     private static let edges: Set = ["GrepvineStorage", "GrepvineTransport"]
     private static let system: Set = ["Glibc", "Darwin", "Synchronization", "CLinux"]
     private static let core: Set = ["GrepvineDistCore"]
@@ -12,6 +12,7 @@ enum ImportGraph {
 
     static let allowed: [String: Set<String>] = [
         "DistCore": [],
+        "DataTypes": core,
         "Gossip": core,
         "Search": core,
         "Storage": core.union(system),
@@ -70,6 +71,7 @@ struct ImportTests {
             ("Client", "GrepvineServer"), ("Server", "GrepvineClient"), ("Search", "Foundation"),
             ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
             ("Frontends", "GrepvineServer"),
+            ("Client", "GrepvineDataTypes"), ("Transport", "GrepvineDataTypes"),
             ("Simulation", "Glibc"), ("Helpers", "GrepvineDistCore"),
         ])
     func findsPlanted(_ folder: String, _ module: String) {

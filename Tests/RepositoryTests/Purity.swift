@@ -2,7 +2,7 @@
 /// and anything whose answer differs from process to process.
 enum Purity {
     static func covers(_ path: String) -> Bool {
-        ["DistCore", "Gossip", "Search", "Scan", "Engine", "Frontends"].contains {
+        ["DistCore", "DataTypes", "Gossip", "Search", "Scan", "Engine", "Frontends"].contains {
             path.hasPrefix("Sources/\($0)/")
         }
     }

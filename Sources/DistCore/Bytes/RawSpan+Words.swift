@@ -8,14 +8,14 @@ extension RawSpan {
 
     /// The eight bytes at `offset` as they lie in memory, bounds checked.
     @inline(__always)
-    func word(_ offset: Int) -> UInt64 {
+    package func word(_ offset: Int) -> UInt64 {
         precondition(offset >= 0 && offset <= byteCount - 8, "word \(offset) of \(byteCount)")
         return unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt64.self)
     }
 
     /// The sixteen bytes at `offset`, bounds checked.
     @inline(__always)
-    func block(_ offset: Int) -> SIMD16<UInt8> {
+    package func block(_ offset: Int) -> SIMD16<UInt8> {
         precondition(offset >= 0 && offset <= byteCount - 16, "block \(offset) of \(byteCount)")
         return unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: SIMD16<UInt8>.self)
     }

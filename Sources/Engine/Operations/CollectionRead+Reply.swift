@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// Reassembly of chunked collections for clients (docs/decisions/0057).

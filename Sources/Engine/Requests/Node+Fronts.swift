@@ -1,3 +1,4 @@
+package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 

@@ -1,4 +1,5 @@
 import CLua
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// One run of a Lua script on one key (docs/decisions/0034). It sees the value that the key holds,

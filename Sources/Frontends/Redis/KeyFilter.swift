@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// Which keys a SCAN answers: Redis's glob of `*`, `?`, `[…]` and `\`, a type, and a database.

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 package import GrepvineEngine
 import GrepvineStorage

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
 import GrepvineStorage

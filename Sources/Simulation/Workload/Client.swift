@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// One virtual client with one connection. It waits for what it asked, which is one call or a

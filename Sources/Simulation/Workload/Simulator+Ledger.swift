@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// What those clients do that work on several keys at once, and hold a lease.

@@ -1,4 +1,5 @@
 import GrepvineClient
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineServer
 import GrepvineStorage

@@ -1,0 +1,86 @@
+package import GrepvineDistCore
+
+/// The text of a chunked collection as a sequence of parts: bytes of its root, and chunks.
+package struct CollectionLayout {
+    private enum Part {
+        case inline([UInt8])
+        /// The first `droppedLines` lines are entries that were trimmed from a stream.
+        case chunk(name: [UInt8], size: Int, droppedLines: Int)
+
+        var size: Int {
+            switch self {
+            case .inline(let bytes): bytes.count
+            case .chunk(_, let size, _): size
+            }
+        }
+    }
+
+    private let parts: [Part]
+
+    /// Nil for a value that is not a valid root.
+    package init?(_ root: CollectionRead.Root) {
+        let value = StoredValue(root.bytes, root.contentType)
+        if let list = LongList(of: value) {
+            let chunks = list.pieces.map {
+                Part.chunk(name: $0.name, size: $0.bytes, droppedLines: 0)
+            }
+            parts = [.inline(list.head)] + chunks + [.inline(list.tail)]
+        } else if let table = LongTable(of: value) {
+            parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
+        } else if root.contentType == .longStream, let stream = try? StreamValue(value) {
+            parts =
+                [.inline(stream.reassembledHeader)]
+                + Self.parts(stream.older, droppedLines: stream.cut) + [.inline(stream.lines)]
+        } else {
+            return nil
+        }
+    }
+
+    private static func parts<Position>(
+        _ index: PieceRow<Position>, droppedLines: Int = 0
+    ) -> [Part] {
+        zip(index.names, index.pieces).enumerated().map { offset, chunk in
+            .chunk(name: chunk.0, size: chunk.1.bytes, droppedLines: offset == 0 ? droppedLines : 0)
+        }
+    }
+
+    /// The parts from `cursor` on that fit into `maxBytes`, and at least `minCount` of them.
+    package func range(from cursor: Int, maxBytes: Int, minCount: Int) -> Range<Int> {
+        let start = min(cursor, parts.count)
+        var (end, remaining) = (start, maxBytes)
+        while end < parts.count, parts[end].size <= remaining || end - start < minCount {
+            remaining -= max(0, min(parts[end].size, remaining))
+            end += 1
+        }
+        return start..<end
+    }
+
+    package func chunkNames(in range: Range<Int>) -> [[UInt8]] {
+        parts[range].compactMap { if case .chunk(let name, _, _) = $0 { name } else { nil } }
+    }
+
+    /// Nil if a chunk is missing or does not have the size that the root states.
+    package func page(_ range: Range<Int>, chunk: ([UInt8]) -> [UInt8]?) -> CollectionPage? {
+        var bytes: [UInt8] = []
+        for part in parts[range] {
+            switch part {
+            case .inline(let text): bytes += text
+            case .chunk(let name, let size, let droppedLines):
+                guard let text = chunk(name), !text.isEmpty, text.count == size else { return nil }
+                bytes += text[CollectionText.end(ofFirst: droppedLines, in: text)...]
+            }
+        }
+        let next = range.upperBound < parts.count ? range.upperBound : nil
+        return CollectionPage(bytes: bytes, next: next)
+    }
+}
+
+extension StreamValue {
+    /// The lines that precede the entries once the stream is one value again.
+    fileprivate var reassembledHeader: [UInt8] {
+        var stream = self
+        (stream.older, stream.cut) = (PieceRow(), 0)
+        let text = stream.text
+        return Array(text.dropLast(lines.count))
+    }
+}

@@ -1,0 +1,249 @@
+import GrepvineDistCore
+
+/// Elements of a hash, a list, a set or a sorted set. They are kept as text that people and grep
+/// can read: one element a line, and behind a tab the value of a field or the score of a member.
+/// Tabs, line feeds and backslashes inside of them are written `\t`, `\n` and `\\`.
+struct Element: Hashable, Sendable {
+    var name: [UInt8]
+    var value: [UInt8]?
+    /// When the element expires, if it is a field of a hash.
+    var expiry: WallTime?
+
+    init(_ name: [UInt8], _ value: [UInt8]? = nil, expiry: WallTime? = nil) {
+        self.name = name
+        self.value = value
+        self.expiry = expiry
+    }
+}
+
+enum CollectionText {
+    static let tab = UInt8(ascii: "\t")
+    static let lineFeed = UInt8(ascii: "\n")
+    private static let backslash = UInt8(ascii: "\\")
+
+    static func encode(_ elements: [Element]) -> [UInt8] {
+        var text: [UInt8] = []
+        for element in elements {
+            append(element.name, to: &text)
+            if element.value != nil || element.expiry != nil {
+                text.append(tab)
+                append(element.value ?? [], to: &text)
+            }
+            if let expiry = element.expiry {
+                text.append(tab)
+                text += String(expiry.milliseconds).utf8
+            }
+            text.append(lineFeed)
+        }
+        return text
+    }
+
+    static func append(_ part: [UInt8], to text: inout [UInt8]) {
+        guard part.contains(where: { $0 == tab || $0 == lineFeed || $0 == backslash }) else {
+            text += part
+            return
+        }
+        for byte in part {
+            switch byte {
+            case tab: text += [backslash, UInt8(ascii: "t")]
+            case lineFeed: text += [backslash, UInt8(ascii: "n")]
+            case backslash: text += [backslash, backslash]
+            default: text.append(byte)
+            }
+        }
+    }
+
+    /// Any bytes give elements: what lacks its line feed or has too many parts is read as far as it
+    /// makes sense.
+    static func decode(_ text: [UInt8]) -> [Element] {
+        var elements: [Element] = []
+        var element = Element([])
+        var parts = 0
+        var start = 0
+        var index = 0
+        var isEscaped = false
+        while index < text.count {
+            let byte = text[index]
+            if byte == backslash {
+                isEscaped = true
+                index += 2
+                continue
+            }
+            if byte == tab || byte == lineFeed {
+                set(&element, parts, part(text[start..<index], isEscaped))
+                (start, isEscaped) = (index + 1, false)
+                parts += 1
+                if byte == lineFeed {
+                    elements.append(element)
+                    (element, parts) = (Element([]), 0)
+                }
+            }
+            index += 1
+        }
+        if parts > 0 || start < text.count {
+            set(&element, parts, part(text[start...], isEscaped))
+            elements.append(element)
+        }
+        return elements
+    }
+
+    private static func set(_ element: inout Element, _ place: Int, _ part: [UInt8]) {
+        switch place {
+        case 0: element.name = part
+        case 1: element.value = part
+        case 2: element.expiry = Int64(decimal: part).map { WallTime(milliseconds: $0) }
+        default: break
+        }
+    }
+
+    private static func part(_ bytes: ArraySlice<UInt8>, _ isEscaped: Bool)
+        -> [UInt8]
+    {
+        guard isEscaped else { return Array(bytes) }
+        var part: [UInt8] = []
+        var index = bytes.startIndex
+        while index < bytes.endIndex {
+            if bytes[index] == backslash {
+                index += 1
+                guard index < bytes.endIndex else { break }
+                switch bytes[index] {
+                case UInt8(ascii: "t"): part.append(tab)
+                case UInt8(ascii: "n"): part.append(lineFeed)
+                default: part.append(bytes[index])
+                }
+            } else {
+                part.append(bytes[index])
+            }
+            index += 1
+        }
+        return part
+    }
+}
+
+/// Where elements stand by their names. Few questions are answered by looking, many by a table.
+struct Places {
+    private var table: [[UInt8]: Int]?
+
+    init(_ elements: [Element], forQuestions count: Int) {
+        guard count > 4 else { return }
+        table = Dictionary(
+            elements.enumerated().map { ($1.name, $0) }, uniquingKeysWith: { first, _ in first })
+    }
+
+    func place(of name: [UInt8], in elements: [Element]) -> Int? {
+        table.map { $0[name] } ?? elements.firstIndex { $0.name == name }
+    }
+
+    /// A new element was added at the end.
+    mutating func note(_ name: [UInt8], at place: Int) { table?[name] = place }
+}
+
+extension Operation {
+    /// The elements of a key that holds such a collection or nothing.
+    static func elements(
+        _ value: StoredValue?, _ type: ContentType
+    ) throws(OperationError) -> [Element] {
+        guard let value else { return [] }
+        guard value.contentType == type else { throw .wrongType }
+        return switch value.parts {
+        case .elements(let elements)?: elements
+        case .members(let members)?: members.map(\.element)
+        case .edited(let lines)?: CollectionText.decode(lines.encoded)
+        case .stream(let stream)?: CollectionText.decode(stream.text)
+        case .table(let table)?: CollectionText.decode(table.text)
+        case nil: CollectionText.decode(value.bytes)
+        }
+    }
+
+    /// An empty collection is no value. One that grows keeps its lifetime.
+    static func store(
+        _ elements: [Element], _ type: ContentType, in value: inout StoredValue?
+    ) {
+        guard !elements.isEmpty else {
+            value = nil
+            return
+        }
+        value = StoredValue(.elements(elements), type, expiry: value?.expiry)
+    }
+
+    /// HSCAN, SSCAN and ZSCAN answer everything at once, with the cursor that ends a scan.
+    static func scan(
+        _ elements: [Element], _ words: Arguments, _ reply: (Element) -> [OperationReply]
+    ) throws(OperationError) -> OperationReply {
+        guard (try words.integer(1)) >= 0 else {
+            throw OperationError(text: "ERR invalid cursor")
+        }
+        var pattern: [UInt8]?
+        var index = 2
+        var hasValues = true
+        while index < words.count {
+            switch try words.option(index) {
+            case "MATCH": pattern = try words[index + 1]
+            case "COUNT": _ = try words.integer(index + 1)
+            case "NOVALUES", "NOSCORES":
+                hasValues = false
+                index -= 1
+            default: throw .syntax
+            }
+            index += 2
+        }
+        let found = elements.filter { element in
+            pattern.map { RedisGlob.matches($0[...], element.name[...]) } ?? true
+        }
+        return .array([
+            .text("0"),
+            .array(found.flatMap { hasValues ? reply($0) : [.bytes($0.name)] }),
+        ])
+    }
+
+    /// `[COUNT [WITHVALUES | WITHSCORES]]`: elements at random, and what belongs to them.
+    static func random(
+        _ elements: [Element], _ words: Arguments, _ context: Context,
+        _ value: (Element) -> OperationReply
+    ) throws(OperationError) -> OperationReply {
+        guard words.count > 1 else {
+            let place = pick(1, of: elements.count, context).first
+            return place.map { .bytes(elements[$0].name) } ?? .null
+        }
+        let picked = pick(try pickCount(words), of: elements.count, context)
+        guard words.count > 2 else { return .array(picked.map { .bytes(elements[$0].name) }) }
+        guard words.count == 3, ["WITHVALUES", "WITHSCORES"].contains(try words.option(2)) else {
+            throw .syntax
+        }
+        return .pairs(picked.flatMap { [.bytes(elements[$0].name), value(elements[$0])] })
+    }
+
+    /// So many elements are picked at once when one may come several times.
+    private static let mostPicked = 1 << 20
+
+    static func pickCount(_ words: Arguments) throws(OperationError) -> Int {
+        let count = try words.count(1)
+        guard count >= -mostPicked else {
+            throw OperationError(text: "ERR value is out of range, the least is \(-mostPicked)")
+        }
+        return count
+    }
+
+    /// Places of some elements, picked at random: by the time, so that the same operation does the
+    /// same wherever it is done. A negative `count` may name one several times.
+    static func pick(_ count: Int, of total: Int, _ context: Context) -> [Int] {
+        guard total > 0 else { return [] }
+        let seed = UInt64(bitPattern: context.now.milliseconds &* 1000 &+ context.microseconds)
+        let die = { (number: Int, sides: Int) in
+            // Odd constants, because nothing times zero is random.
+            let roll = Mix.fold(
+                seed ^ 0x9e37_79b9_7f4a_7c15, UInt64(number) &+ 0xbf58_476d_1ce4_e5b9)
+            return Int(roll % UInt64(sides))
+        }
+        if count < 0 { return (0..<min(-count, mostPicked)).map { die($0, total) } }
+        // As if all places stood in a row and each pick changed its place with one behind it: only
+        // those that have moved are remembered.
+        var moved: [Int: Int] = [:]
+        return (0..<min(count, total)).map { index in
+            let other = index + die(index, total - index)
+            let picked = moved[other] ?? other
+            moved[other] = moved[index] ?? index
+            return picked
+        }
+    }
+}

@@ -1,0 +1,148 @@
+import GrepvineDistCore
+
+/// Looking into a collection without reading it into elements. An element is a line: its own line
+/// feeds are escaped.
+extension CollectionText {
+    private static let feeds: UInt64 = 0x0a0a_0a0a_0a0a_0a0a
+    private static let low: UInt64 = 0x7f7f_7f7f_7f7f_7f7f
+
+    /// The highest bit of each byte that is a line feed, for eight bytes from a place on.
+    @inline(__always)
+    private static func marks(_ text: RawSpan, _ offset: Int) -> UInt64 {
+        let word = UInt64(littleEndian: text.word(offset)) ^ feeds
+        return ~(((word & low) + low) | word | low)
+    }
+
+    /// How many elements there are.
+    static func count(_ lines: [UInt8]) -> Int {
+        let text = unsafe lines.span.bytes
+        var (count, index) = (0, 0)
+        while index + stretch <= text.byteCount {
+            count += feeds(in: text, from: index)
+            index += stretch
+        }
+        while index < text.byteCount {
+            count += text[index] == lineFeed ? 1 : 0
+            index += 1
+        }
+        return count
+    }
+
+    /// Line feeds are counted in stretches of so many bytes: a lane of one byte holds no more.
+    private static let stretch = 16 * 255
+
+    private static func feeds(in text: RawSpan, from start: Int) -> Int {
+        let feed = SIMD16<UInt8>(repeating: lineFeed)
+        let one = SIMD16<UInt8>(repeating: 1)
+        var sums = SIMD16<UInt8>.zero
+        for index in stride(from: start, to: start + stretch, by: 16) {
+            sums &+= SIMD16<UInt8>.zero.replacing(with: one, where: text.block(index) .== feed)
+        }
+        return Int(SIMD16<UInt16>(truncatingIfNeeded: sums).wrappedSum())
+    }
+
+    /// Where the next line feed is; the end of the text when there is none.
+    private static func feed(in text: RawSpan, from start: Int) -> Int {
+        var index = start
+        while index + 8 <= text.byteCount {
+            let found = marks(text, index)
+            if found != 0 { return index + found.trailingZeroBitCount / 8 }
+            index += 8
+        }
+        while index < text.byteCount, text[index] != lineFeed { index += 1 }
+        return index
+    }
+
+    /// Where so many lines from the start on end, behind the last line feed.
+    static func end(ofFirst count: Int, in lines: [UInt8], from start: Int = 0) -> Int {
+        let text = unsafe lines.span.bytes
+        var (end, left) = (start, count)
+        while left > 0, end + stretch <= text.byteCount {
+            let feeds = feeds(in: text, from: end)
+            guard feeds < left else { break }
+            left -= feeds
+            end += stretch
+        }
+        while left > 0, end < text.byteCount {
+            if text[end] == lineFeed { left -= 1 }
+            end += 1
+        }
+        return end
+    }
+
+    /// Where so many lines before the end begin.
+    static func start(ofLast count: Int, in lines: [UInt8]) -> Int {
+        var (start, left) = (lines.count, count)
+        while left > 0, start > 0 {
+            start -= 1
+            while start > 0, lines[start - 1] != lineFeed { start -= 1 }
+            left -= 1
+        }
+        return start
+    }
+
+    /// The lines of these elements.
+    static func lines(at places: Range<Int>, in lines: [UInt8]) -> Range<Int> {
+        let start = end(ofFirst: places.lowerBound, in: lines)
+        return start..<end(ofFirst: places.count, in: lines, from: start)
+    }
+
+    /// Where the first line begins that does not come before something. The lines must be in order.
+    static func firstLine(
+        in lines: [UInt8], from start: Int = 0, behind isBefore: (ArraySlice<UInt8>) -> Bool
+    ) -> Int {
+        var (low, high) = (start, lines.count)
+        while low < high {
+            var start = (low + high) / 2
+            while start > low, lines[start - 1] != lineFeed { start -= 1 }
+            let end = feed(in: unsafe lines.span.bytes, from: start)
+            if isBefore(lines[start..<end]) { low = end + 1 } else { high = start }
+        }
+        return min(low, lines.count)
+    }
+
+    static func element(_ line: ArraySlice<UInt8>) -> Element {
+        decode(Array(line)).first ?? Element([])
+    }
+
+    /// The line of an element, with its line feed; nil when there is none.
+    static func line(of name: [UInt8], in lines: [UInt8]) -> Range<Int>? {
+        var written: [UInt8] = []
+        append(name, to: &written)
+        let text = unsafe lines.span.bytes
+
+        func line(at start: Int) -> Range<Int>? {
+            let end = start + written.count
+            guard end < text.byteCount, text[end] == tab || text[end] == lineFeed,
+                lines[start..<end].elementsEqual(written)
+            else { return nil }
+            return start..<min(feed(in: text, from: end) + 1, text.byteCount)
+        }
+
+        if let first = line(at: 0) { return first }
+        // Three bytes tell most places apart: the line feed before the name, its last byte, and
+        // what stands behind it.
+        let feeds = SIMD16<UInt8>(repeating: lineFeed)
+        let tabs = SIMD16<UInt8>(repeating: tab)
+        let last = SIMD16<UInt8>(repeating: written.last ?? lineFeed)
+        var index = 0
+        while index + written.count + 17 <= text.byteCount {
+            let behind = text.block(index + written.count + 1)
+            let found =
+                (text.block(index) .== feeds) .& (text.block(index + written.count) .== last)
+                .& ((behind .== tabs) .| (behind .== feeds))
+            let words = unsafe unsafeBitCast(found, to: SIMD2<UInt64>.self)
+            if words.x | words.y != 0 {
+                for lane in 0..<16 where found[lane] {
+                    if let line = line(at: index + lane + 1) { return line }
+                }
+            }
+            index += 16
+        }
+        while index < text.byteCount {
+            if text[index] == lineFeed, let line = line(at: index + 1) { return line }
+            index += 1
+        }
+        return nil
+    }
+}

@@ -1,0 +1,177 @@
+import GrepvineDistCore
+
+/// What programs do most to long collections, done to the lines that it concerns. Reading all of a
+/// collection into elements and writing them again takes a thousand times as long.
+extension Operation {
+    /// Nil when it must go the usual way; then nothing has happened.
+    func apply(toLinesOf value: inout StoredValue?, _ context: Context) -> OperationReply? {
+        guard let type = value?.contentType else { return begin(&value, context) }
+        guard type.isCollection else { return nil }
+        if value?.isEdited == true, let reply = edit(&value, type, context) { return reply }
+        guard let text = value?.lines, text.last == CollectionText.lineFeed else { return nil }
+        switch type {
+        case .list: return applyToList(&value, text, context)
+        case .sortedSet: return applyToSortedSet(&value, text, context)
+        case .set where name == "scard" && words.count == 1:
+            return .count(CollectionText.count(text))
+        default: break
+        }
+        guard let name = onlyElement(of: type) else { return nil }
+        let line = CollectionText.line(of: name, in: text) ?? text.count..<text.count
+        return apply(to: line, of: text, in: &value, context)
+    }
+
+    /// One of many operations on a long collection.
+    private func edit(
+        _ value: inout StoredValue?, _ type: ContentType, _ context: Context
+    ) -> OperationReply? {
+        let singles =
+            onlyElement(of: type).map { [(name: $0, operation: self)] } ?? singles(of: type)
+        // Bytes may be escaped, and scores are written out.
+        let most = 2 * size + 64 * words.count
+        guard !singles.isEmpty,
+            value?.staysEdited(adding: most, within: context.longestValue) == true
+        else { return nil }
+        var last = OperationReply.null
+        var sum: Int64 = 0
+        for single in singles {
+            let isLeft = value?.edit(single.name) {
+                last = single.operation.applyToAll(of: &$0, context)
+            }
+            if isLeft != true { value = nil }
+            if case .integer(let number) = last { sum += number }
+        }
+        return singles.count > 1 ? .integer(sum) : last
+    }
+
+    /// This operation split into one per element, whose replies are added up; empty when it cannot
+    /// be split.
+    private func singles(of type: ContentType) -> [(name: [UInt8], operation: Operation)] {
+        switch (type, name) {
+        case (.hash, "hdel"), (.set, "sadd"), (.set, "srem"), (.sortedSet, "zrem"):
+            words.dropFirst().map { ($0, Operation([words[0], $0])) }
+        case (.hash, "hset") where words.count % 2 == 1:
+            stride(from: 1, to: words.count, by: 2).map {
+                (words[$0], Operation([words[0], words[$0], words[$0 + 1]]))
+            }
+        case (.sortedSet, "zadd") where words.count % 2 == 1 && (try? ScoreChange(words)) != nil:
+            stride(from: 1, to: words.count, by: 2).map {
+                (words[$0 + 1], Operation([words[0], words[$0], words[$0 + 1]]))
+            }
+        default: []
+        }
+    }
+
+    /// The only element of such a collection that it is about; nil when there may be others.
+    private func onlyElement(of type: ContentType) -> [UInt8]? {
+        switch (type, name) {
+        case (.hash, "hget"), (.hash, "hexists"), (.hash, "hstrlen"), (.hash, "hdel"),
+            (.set, "sadd"), (.set, "srem"), (.set, "sismember"), (.sortedSet, "zscore"),
+            (.sortedSet, "zrem"):
+            words.count == 2 ? words[1] : nil
+        case (.hash, "hset"), (.hash, "hsetnx"), (.hash, "hincrby"), (.hash, "hincrbyfloat"):
+            words.count == 3 ? words[1] : nil
+        case (.sortedSet, "zincrby"): words.count == 3 ? words[2] : nil
+        // With one option at most.
+        case (.sortedSet, "zadd"): (3...4).contains(words.count) ? words.last : nil
+        default: nil
+        }
+    }
+
+    /// The first element of a collection, so that others can be added to its text.
+    private func begin(_ value: inout StoredValue?, _ context: Context) -> OperationReply? {
+        let isFirst = words.count == 2 && name == "sadd" || words.count == 3 && name == "hset"
+        guard isFirst || words.count == 3 && name == "zadd" else { return nil }
+        let reply = applyToAll(of: &value, context)
+        value = value.map { StoredValue($0.bytes, $0.contentType) }
+        return reply
+    }
+
+    /// Does it to some of the lines, as if there were no others.
+    ///
+    /// - Parameter words: what it is for those lines.
+    func apply(
+        to lines: Range<Int>, of text: [UInt8], in value: inout StoredValue?, _ context: Context,
+        as words: [[UInt8]]? = nil
+    ) -> OperationReply? {
+        guard let stored = value else { return nil }
+        let old = Array(text[lines])
+        var part = old.isEmpty ? nil : StoredValue(old, stored.contentType)
+        let reply = (words.map { Operation($0) } ?? self).applyToAll(of: &part, context)
+        let new = part?.bytes ?? []
+        guard new != old else { return reply }
+        guard text.count - old.count + new.count <= context.longestValue else { return nil }
+        if new.isEmpty, old.count == text.count {
+            value = nil
+        } else {
+            value?.edit { $0.replaceSubrange(lines, with: new) }
+        }
+        return reply
+    }
+
+    private func applyToList(
+        _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
+    ) -> OperationReply? {
+        switch name {
+        case "llen" where words.count == 1: return .count(CollectionText.count(text))
+        case "rpush" where words.count > 1, "rpushx" where words.count > 1,
+            "lpush" where words.count > 1, "lpushx" where words.count > 1:
+            let isAtHead = words[0][0] == UInt8(ascii: "l")
+            let new = words.dropFirst().map { Element($0) }
+            let lines = CollectionText.encode(isAtHead ? new.reversed() : new)
+            guard text.count + lines.count <= context.longestValue else { return nil }
+            let count = CollectionText.count(text) + new.count
+            value?.edit { $0.insert(contentsOf: lines, at: isAtHead ? 0 : $0.count) }
+            return .count(count)
+        case "lpop", "rpop":
+            return pop(atHead: name == "lpop", from: &value, text, context)
+        case "ltrim" where words.count == 3:
+            guard let lines = lines(from: 1, of: text) else { return nil }
+            if lines.isEmpty {
+                value = nil
+            } else if lines.count < text.count {
+                value?.edit { $0 = Array($0[lines]) }
+            }
+            return .ok
+        case "lrange" where words.count == 3:
+            guard let lines = lines(from: 1, of: text) else { return nil }
+            return apply(
+                to: lines, of: text, in: &value, context, as: [words[0]] + Self.everything)
+        default: return nil
+        }
+    }
+
+    /// `0 -1`: from the first place to the last.
+    static let everything = [Array("0".utf8), Array("-1".utf8)]
+
+    /// The lines of the places that two of the words say.
+    ///
+    /// - Parameter isReversed: places count from the end.
+    func lines(from word: Int, of text: [UInt8], isReversed: Bool = false) -> Range<Int>? {
+        guard let first = Int64(decimal: words[word]), let last = Int64(decimal: words[word + 1])
+        else { return nil }
+        let count = CollectionText.count(text)
+        let places = Self.places(first, last, of: count)
+        return CollectionText.lines(
+            at: isReversed ? count - places.upperBound..<count - places.lowerBound : places,
+            in: text)
+    }
+
+    /// Takes elements, one or so many as the word behind the name says.
+    func pop(
+        atHead: Bool, from value: inout StoredValue?, _ text: [UInt8], _ context: Context
+    ) -> OperationReply? {
+        var count = 1
+        if words.count > 1 {
+            guard words.count == 2, let number = Int64(decimal: words[1]), number > 0 else {
+                return nil
+            }
+            count = Int(clamping: number)
+        }
+        let lines =
+            atHead
+            ? 0..<CollectionText.end(ofFirst: count, in: text)
+            : CollectionText.start(ofLast: count, in: text)..<text.count
+        return apply(to: lines, of: text, in: &value, context)
+    }
+}

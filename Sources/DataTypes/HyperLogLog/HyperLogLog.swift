@@ -1,0 +1,231 @@
+import GrepvineDistCore
+
+/// About how many different elements were added, to within 0.8 %, in at most 12 KiB. The bytes are
+/// those of Redis, so that values can be moved from one to the other.
+///
+/// Flajolet et al. 2007; the estimate is that of Ertl 2017, "New cardinality estimation algorithms
+/// for HyperLogLog sketches".
+struct HyperLogLog {
+    /// 14 bits of a hash choose the register; it keeps how many zeroes the other 50 begin with.
+    private static let count = 1 << 14
+    private static let restBits = 50
+    private static let header = 16
+    private static let mark = Array("HYLL".utf8)
+    /// Maximum size of the sparse encoding, in bytes.
+    private static let longestSparse = 3000
+
+    private(set) var registers: [UInt8]
+
+    init() { registers = Array(repeating: 0, count: Self.count) }
+
+    /// True when the estimate may have changed.
+    mutating func add(_ element: [UInt8]) -> Bool {
+        let hash = Self.hash(element)
+        let register = Int(hash & UInt64(Self.count - 1))
+        let rest = hash >> 14 | 1 << UInt64(Self.restBits)
+        let zeroes = UInt8(rest.trailingZeroBitCount + 1)
+        guard registers[register] < zeroes else { return false }
+        registers[register] = zeroes
+        return true
+    }
+
+    mutating func merge(_ other: HyperLogLog) {
+        for index in registers.indices {
+            registers[index] = max(registers[index], other.registers[index])
+        }
+    }
+
+    var estimate: Int64 {
+        var histogram = Array(repeating: 0, count: Self.restBits + 2)
+        for register in registers { histogram[min(Int(register), Self.restBits + 1)] += 1 }
+        let count = Double(Self.count)
+        var sum = count * Self.tau((count - Double(histogram[Self.restBits + 1])) / count)
+        for place in stride(from: Self.restBits, to: 0, by: -1) {
+            sum = (sum + Double(histogram[place])) / 2
+        }
+        sum += count * Self.sigma(Double(histogram[0]) / count)
+        // One half of 1 / ln 2.
+        return Int64((0.721347520444481703680 * count * count / sum).rounded())
+    }
+
+    private static func tau(_ start: Double) -> Double {
+        guard start > 0, start < 1 else { return 0 }
+        var (x, y, z) = (start, 1.0, 1 - start)
+        while true {
+            let before = z
+            x = x.squareRoot()
+            y /= 2
+            z -= (1 - x) * (1 - x) * y
+            if z == before { return z / 3 }
+        }
+    }
+
+    private static func sigma(_ start: Double) -> Double {
+        guard start < 1 else { return .infinity }
+        var (x, y, z) = (start, 1.0, start)
+        while true {
+            let before = z
+            x *= x
+            z += x * y
+            y += y
+            if z == before { return z }
+        }
+    }
+
+    /// MurmurHash64A with the seed of Redis.
+    private static func hash(_ bytes: [UInt8]) -> UInt64 {
+        let factor: UInt64 = 0xc6a4_a793_5bd1_e995
+        var hash: UInt64 = 0xadc8_3b19 ^ (UInt64(bytes.count) &* factor)
+        var offset = 0
+        while offset + 8 <= bytes.count {
+            var word = word(bytes[offset..<offset + 8]) &* factor
+            word ^= word >> 47
+            hash = (hash ^ (word &* factor)) &* factor
+            offset += 8
+        }
+        if offset < bytes.count { hash = (hash ^ word(bytes[offset...])) &* factor }
+        hash = (hash ^ hash >> 47) &* factor
+        return hash ^ hash >> 47
+    }
+
+    private static func word(_ bytes: ArraySlice<UInt8>) -> UInt64 {
+        bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}
+
+/// The stored form of a HyperLogLog: a header, then 6 bits per register or runs of equal registers.
+extension HyperLogLog {
+    /// Nil for bytes that are none.
+    init?(decoding bytes: [UInt8]) {
+        self.init()
+        guard bytes.count >= Self.header, bytes.starts(with: Self.mark) else { return nil }
+        switch bytes[4] {
+        case 0:
+            guard bytes.count == Self.header + Self.count * 6 / 8 else { return nil }
+            for index in registers.indices {
+                let (byte, shift) = (Self.header + index * 6 / 8, index * 6 % 8)
+                let next = byte + 1 < bytes.count ? Int(bytes[byte + 1]) : 0
+                registers[index] = UInt8((Int(bytes[byte]) | next << 8) >> shift & 63)
+            }
+        case 1:
+            guard decode(runs: bytes[Self.header...]) else { return nil }
+        default: return nil
+        }
+    }
+
+    private mutating func decode(runs: ArraySlice<UInt8>) -> Bool {
+        var register = 0
+        var index = runs.startIndex
+        while index < runs.endIndex {
+            let code = Int(runs[index])
+            var (value, length) = (UInt8(0), (code & 63) + 1)
+            if code & 0x80 != 0 {
+                (value, length) = (UInt8(code >> 2 & 31) + 1, (code & 3) + 1)
+            } else if code & 0x40 != 0 {
+                index += 1
+                guard index < runs.endIndex else { return false }
+                length = (code & 63) << 8 + Int(runs[index]) + 1
+            }
+            guard register + length <= Self.count else { return false }
+            for _ in 0..<length {
+                registers[register] = value
+                register += 1
+            }
+            index += 1
+        }
+        return register == Self.count
+    }
+
+    func encoded() -> [UInt8] {
+        // The last eight bytes could hold an estimate; the top bit says that they do not.
+        let rest = [UInt8](repeating: 0, count: 10) + [0x80]
+        if let runs { return Self.mark + [1] + rest + runs }
+        var bytes = Self.mark + [0] + rest
+        bytes += [UInt8](repeating: 0, count: Self.count * 6 / 8)
+        for (index, value) in registers.enumerated() {
+            let (byte, shift) = (Self.header + index * 6 / 8, index * 6 % 8)
+            bytes[byte] |= value << shift
+            if shift > 2 { bytes[byte + 1] |= value >> (8 - shift) }
+        }
+        return bytes
+    }
+
+    /// Nil when it would be long, or a register is too high for it.
+    private var runs: [UInt8]? {
+        var runs: [UInt8] = []
+        var start = 0
+        while start < Self.count {
+            let value = registers[start]
+            let most = value == 0 ? Self.count : 4
+            var end = start + 1
+            while end < Self.count, end - start < most, registers[end] == value { end += 1 }
+            let length = end - start - 1
+            switch value {
+            case 0 where length < 64: runs.append(UInt8(length))
+            case 0: runs += [0x40 | UInt8(length >> 8), UInt8(length & 255)]
+            case 1...32: runs.append(0x80 | (value - 1) << 2 | UInt8(length))
+            default: return nil
+            }
+            guard runs.count <= Self.longestSparse else { return nil }
+            start = end
+        }
+        return runs
+    }
+}
+
+extension Workspace {
+    static let estimateCommands: [ProgramCommand] = [
+        ProgramCommand(
+            "pfcount", -2, (1, -1, 1), "hyperloglog",
+            "About how many different elements the keys have in all.", write: false
+        ) {
+            (space, words) throws(OperationError) in
+            .integer(try merged(&space, words.rest(1)).estimate)
+        },
+        ProgramCommand(
+            "pfmerge", -2, (1, -1, 1), "hyperloglog", "Puts the elements of all keys together."
+        ) {
+            (space, words) throws(OperationError) in
+            let sum = try merged(&space, words.rest(1))
+            var value = try space.value(of: try words[1]) ?? StoredValue([])
+            value.bytes = sum.encoded()
+            try space.set(try words[1], to: value)
+            return .ok
+        },
+    ]
+
+    private static func merged(
+        _ space: inout Workspace, _ keys: ArraySlice<[UInt8]>
+    ) throws(OperationError) -> HyperLogLog {
+        try space.prepare(keys.map { Key($0) })
+        var sum = HyperLogLog()
+        for key in keys {
+            if let other = try Operation.estimate(try space.value(of: key)) { sum.merge(other) }
+        }
+        return sum
+    }
+}
+
+extension Operation {
+    static let estimates: [OperationCommand] = [
+        .writes("pfadd", -2, "hyperloglog", "Adds elements to those that are counted about.") {
+            (value, words, _) throws(OperationError) in
+            var estimate = try estimate(value)
+            var hasChanged = estimate == nil
+            var counted = estimate ?? HyperLogLog()
+            for element in words.rest(1) where counted.add(element) { hasChanged = true }
+            guard hasChanged else { return .flag(false) }
+            estimate = counted
+            value = StoredValue(counted.encoded(), expiry: value?.expiry)
+            return .flag(true)
+        }
+    ]
+
+    fileprivate static func estimate(_ value: StoredValue?) throws(OperationError) -> HyperLogLog? {
+        guard let value = try text(value) else { return nil }
+        guard let estimate = HyperLogLog(decoding: value.bytes) else {
+            throw OperationError(text: "WRONGTYPE Key is not a valid HyperLogLog string value.")
+        }
+        return estimate
+    }
+}

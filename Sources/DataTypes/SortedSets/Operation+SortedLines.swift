@@ -1,0 +1,124 @@
+import GrepvineDistCore
+
+/// What programs do most to long sorted sets: leaderboards, and queues of what is due. Their lines
+/// are in order, so a score is found by halving.
+extension Operation {
+    func applyToSortedSet(
+        _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
+    ) -> OperationReply? {
+        switch name {
+        case "zcard" where words.count == 1: return .count(CollectionText.count(text))
+        case "zscore" where words.count == 2, "zrem" where words.count == 2:
+            guard let line = CollectionText.line(of: words[1], in: text) else {
+                return name == "zrem" ? .count(0) : .null
+            }
+            return apply(to: line, of: text, in: &value, context)
+        case "zrank" where words.count == 2, "zrevrank" where words.count == 2:
+            guard let line = CollectionText.line(of: words[1], in: text) else { return .null }
+            let isReversed = name == "zrevrank"
+            let others = isReversed ? text[line.upperBound...] : text[..<line.lowerBound]
+            return .count(CollectionText.count(Array(others)))
+        case "zadd" where words.count > 2, "zincrby" where words.count == 3:
+            return changeLines(in: &value, text, context)
+        case "zpopmin", "zpopmax":
+            return pop(atHead: name == "zpopmin", from: &value, text, context)
+        case "zrange" where words.count > 2, "zrevrange" where words.count > 2:
+            return range(in: &value, text, context)
+        case "zrangebyscore" where words.count > 2, "zrevrangebyscore" where words.count > 2,
+            "zcount" where words.count == 3, "zremrangebyscore" where words.count == 3:
+            let isReversed = name == "zrevrangebyscore"
+            guard var lines = scored(in: text, isReversed: isReversed) else { return nil }
+            if words.count > 3 { lines = limited(lines, of: text, isReversed: isReversed) }
+            return apply(to: lines, of: text, in: &value, context)
+        default: return nil
+        }
+    }
+
+    private func range(
+        in value: inout StoredValue?, _ text: [UInt8], _ context: Context
+    ) -> OperationReply? {
+        let options = words.dropFirst(3).map {
+            String(decoding: $0.prefix(16), as: UTF8.self).uppercased()
+        }
+        let isReversed = name == "zrevrange" || options.contains("REV")
+        if name == "zrange", options.contains("BYSCORE") {
+            return scored(in: text, isReversed: isReversed).flatMap {
+                apply(
+                    to: limited($0, of: text, isReversed: isReversed), of: text, in: &value,
+                    context)
+            }
+        }
+        guard !options.contains("BYLEX"), !options.contains("LIMIT"),
+            let lines = lines(from: 1, of: text, isReversed: isReversed)
+        else { return nil }
+        return apply(
+            to: lines, of: text, in: &value, context,
+            as: [words[0]] + Self.everything + words.dropFirst(3))
+    }
+
+    /// The lines whose scores lie between those that two words say.
+    private func scored(in text: [UInt8], isReversed: Bool) -> Range<Int>? {
+        guard let first = Self.scoreEnd(words[isReversed ? 2 : 1]),
+            let last = Self.scoreEnd(words[isReversed ? 1 : 2])
+        else { return nil }
+        let start = CollectionText.firstLine(in: text) { line in
+            let score = Scored(CollectionText.element(line)).score
+            return score < first.value || !first.isIncluded && score == first.value
+        }
+        let end = CollectionText.firstLine(in: text, from: start) { line in
+            let score = Scored(CollectionText.element(line)).score
+            return score < last.value || last.isIncluded && score == last.value
+        }
+        return start..<end
+    }
+
+    /// The part of `lines` that LIMIT may let through.
+    private func limited(
+        _ lines: Range<Int>, of text: [UInt8], isReversed: Bool
+    ) -> Range<Int> {
+        let place = words.firstIndex { String(decoding: $0, as: UTF8.self).uppercased() == "LIMIT" }
+        guard let place, place + 2 < words.count, let offset = Int64(decimal: words[place + 1]),
+            let count = Int64(decimal: words[place + 2]), offset >= 0, count >= 0
+        else { return lines }
+        let most = Int(clamping: offset.addingReportingOverflow(count).partialValue)
+        guard most >= 0 else { return lines }
+        let part = Array(text[lines])
+        return isReversed
+            ? lines.lowerBound + CollectionText.start(ofLast: most, in: part)..<lines.upperBound
+            : lines.lowerBound..<lines.lowerBound + CollectionText.end(ofFirst: most, in: part)
+    }
+
+    /// ZADD and ZINCRBY of some members.
+    private func changeLines(
+        in value: inout StoredValue?, _ text: [UInt8], _ context: Context
+    ) -> OperationReply? {
+        guard let change = try? ScoreChange(words), change.pairs.count <= 16 else { return nil }
+        let added = change.pairs.reduce(0) { $0 + 2 * $1.member.count + 32 }
+        guard text.count + added <= context.longestValue else { return nil }
+        var tally = ScoreChange.Tally()
+        for pair in change.pairs {
+            // Only a single pair can fail, and then nothing has happened.
+            guard let lines = value?.lines,
+                let old = old(of: pair.member, in: lines),
+                let new = try? change.score(of: pair, after: old.score, &tally)
+            else { return nil }
+            guard let score = new.score, score != old.score else { continue }
+            let member = Scored(member: pair.member, score: score)
+            value?.edit { text in
+                if let line = old.line { text.removeSubrange(line) }
+                let place = CollectionText.firstLine(in: text) {
+                    Scored(CollectionText.element($0)) < member
+                }
+                text.insert(contentsOf: CollectionText.encode([member.element]), at: place)
+            }
+        }
+        return change.reply(tally)
+    }
+
+    private func old(
+        of member: [UInt8], in text: [UInt8]
+    ) -> (line: Range<Int>?, score: Double?)? {
+        guard let line = CollectionText.line(of: member, in: text) else { return (nil, nil) }
+        return (line, Scored(CollectionText.element(text[line])).score)
+    }
+}

@@ -1,0 +1,73 @@
+import GrepvineDistCore
+
+/// What ZADD and ZINCRBY do to the scores of members:
+/// `zadd [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER…` and `zincrby STEP MEMBER`.
+struct ScoreChange {
+    private var options: Set<String> = []
+    private let isIncrement: Bool
+    private(set) var pairs: [Scored] = []
+
+    /// What has come of it so far.
+    struct Tally {
+        var added = 0
+        var changed = 0
+        /// The last score that was given.
+        var latest: Double?
+    }
+
+    init(_ words: [[UInt8]]) throws(OperationError) {
+        let arguments = Arguments(words)
+        let isStep = arguments.name == "zincrby"
+        var index = 1
+        while !isStep, index < words.count {
+            let option = try arguments.option(index)
+            guard ["NX", "XX", "GT", "LT", "CH", "INCR"].contains(option) else { break }
+            options.insert(option)
+            index += 1
+        }
+        isIncrement = isStep || options.contains("INCR")
+        guard index < words.count, (words.count - index) % 2 == 0 else { throw .syntax }
+        if options.isSuperset(of: ["NX", "XX"]) {
+            throw OperationError(
+                text: "ERR XX and NX options at the same time are not compatible")
+        }
+        if options.intersection(["NX", "GT", "LT"]).count > 1 {
+            throw OperationError(
+                text: "ERR GT, LT, and/or NX options at the same time are not compatible")
+        }
+        if options.contains("INCR"), words.count - index != 2 {
+            throw OperationError(
+                text: "ERR INCR option supports a single increment-element pair")
+        }
+        for index in stride(from: index, to: words.count, by: 2) {
+            let score = try Operation.score(words[index])
+            pairs.append(Scored(member: words[index + 1], score: score))
+        }
+    }
+
+    /// The score that a member gets; nil when it stays as it is.
+    ///
+    /// - Parameter old: nil for one that is no member yet.
+    func score(
+        of pair: Scored, after old: Double?, _ tally: inout Tally
+    ) throws(OperationError) -> (score: Double?, Void) {
+        let score = isIncrement ? pair.score + (old ?? 0) : pair.score
+        guard !score.isNaN else {
+            throw OperationError(text: "ERR resulting score is not a number (NaN)")
+        }
+        if old == nil ? options.contains("XX") : options.contains("NX") { return (nil, ()) }
+        if let old,
+            options.contains("GT") && score <= old || options.contains("LT") && score >= old
+        {
+            return (nil, ())
+        }
+        tally.latest = score
+        if old == nil { tally.added += 1 } else if old != score { tally.changed += 1 }
+        return (score, ())
+    }
+
+    func reply(_ tally: Tally) -> OperationReply {
+        if isIncrement { return tally.latest.map { .double($0) } ?? .null }
+        return .count(options.contains("CH") ? tally.added + tally.changed : tally.added)
+    }
+}

@@ -1,0 +1,45 @@
+extension Double {
+    /// The shortest digits that mean this number, without an exponent, as Redis writes the sums of
+    /// INCRBYFLOAT.
+    package var decimal: String {
+        guard isFinite else { return self < 0 ? "-inf" : "inf" }
+        let text = description
+        guard text.contains("e") else {
+            return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
+        }
+        let sign = self < 0 ? "-" : ""
+        let (digits, point) = parts
+        if point <= 0 { return sign + "0." + String(repeating: "0", count: -point) + digits }
+        if point >= digits.count {
+            return sign + digits + String(repeating: "0", count: point - digits.count)
+        }
+        return sign + digits.prefix(point) + "." + digits.dropFirst(point)
+    }
+
+    /// The number as text, with an exponent where that is shorter, as Redis writes scores.
+    package var shortest: String {
+        guard isFinite, magnitude > 0 else { return decimal }
+        let (digits, point) = parts
+        let (last, exponent) = (point - digits.count, point - 1)
+        let isShort = last >= 0 ? magnitude < 4e18 : last > -7 || exponent.magnitude < 4
+        guard !isShort else { return decimal }
+        let rest = digits.dropFirst()
+        return (self < 0 ? "-" : "") + digits.prefix(1) + (rest.isEmpty ? "" : "." + rest)
+            + "e" + (exponent < 0 ? "-" : "+") + String(exponent.magnitude)
+    }
+
+    /// The digits of a finite, nonzero number without leading and trailing zeroes, and how many
+    /// digits come before the decimal point.
+    private var parts: (digits: String, point: Int) {
+        let text = magnitude.description
+        let mark = text.firstIndex(of: "e") ?? text.endIndex
+        let exponent = Int(text[mark...].dropFirst()) ?? 0
+        let mantissa = text[..<mark].split(separator: ".")
+        let whole = mantissa[0].drop { $0 == "0" }
+        let part = mantissa.count > 1 ? mantissa[1] : ""
+        let zeroes = whole.isEmpty ? part.prefix { $0 == "0" }.count : 0
+        var digits = String(whole + part.dropFirst(zeroes))
+        while digits.last == "0" { digits.removeLast() }
+        return (digits, whole.count - zeroes + exponent)
+    }
+}

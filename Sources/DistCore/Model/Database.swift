@@ -1,0 +1,32 @@
+/// Databases other than 0 (SELECT). Their keys are ordinary ones behind a prefix, `@db1/` for
+/// database 1, so that no other node needs to know of them.
+package enum Database {
+    package static let count = 16
+
+    private static let mark = Array("@db".utf8)
+
+    package static func prefix(_ number: Int) -> [UInt8] {
+        number == 0 ? [] : mark + Array("\(number)/".utf8)
+    }
+
+    /// The name that clients of the database know; nil for a key of another one.
+    package static func name(of key: [UInt8], in number: Int) -> [UInt8]? {
+        guard number == 0 else {
+            let prefix = prefix(number)
+            return key.starts(with: prefix) ? Array(key.dropFirst(prefix.count)) : nil
+        }
+        return isOfOther(key) ? nil : key
+    }
+
+    private static func isOfOther(_ key: [UInt8]) -> Bool { number(of: key) > 0 }
+
+    /// The database that a key belongs to.
+    package static func number(of key: [UInt8]) -> Int {
+        guard key.starts(with: mark) else { return 0 }
+        let digits = key.dropFirst(mark.count).prefix { (48...57).contains($0) }
+        guard (1...2).contains(digits.count),
+            key.dropFirst(mark.count + digits.count).first == UInt8(ascii: "/")
+        else { return 0 }
+        return digits.reduce(0) { $0 * 10 + Int($1 - 48) }
+    }
+}

@@ -1,0 +1,127 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineDataTypes
+
+@Suite("Values move between Redis and Grepvine")
+struct RedisDumpTests {
+    private static func bytes(_ text: String) -> [UInt8] {
+        let digits = Array(text)
+        return stride(from: 0, to: digits.count, by: 2).compactMap {
+            UInt8(String(digits[$0...$0 + 1]), radix: 16)
+        }
+    }
+
+    private static func decode(_ bytes: [UInt8]) -> String? {
+        RedisDump.decode(bytes, longest: 1 << 20).map {
+            "\($0.contentType.redisName) \(String(decoding: $0.bytes, as: UTF8.self))"
+        }
+    }
+
+    /// What DUMP of Valkey 9.1 answers.
+    private static let dumps: [(dump: String, value: String)] = [
+        ("000568656c6c6f5000ac5816e7fb6647fe", "string hello"),
+        ("00c1d2045000cfadc130dad03b19", "string 1234"),
+        (
+            "00c30a40c802616261e0ba010161625000eb8c21d0ee92a178",
+            "string " + String(repeating: "ab", count: 100)
+        ),
+        (
+            "12010213130000000400816102816202c12c02dffb02ff5000a1afe1a3058f2770",
+            "list a\nb\n300\n-5\n"
+        ),
+        ("0b14040000000300000001000000020000007011010050004aff0897c54fb7a1", "set 1\n2\n70000\n"),
+        ("140d0d0000000200816102816202ff5000ac197e562a6e5829", "set a\nb\n"),
+        ("1012120000000400816602817602816e020c01ff5000ce1c5d104d09ee80", "hash f\tv\nn\t12\n"),
+        (
+            "1114140000000400816d0283312e3504816e020201ff50003e9af3fcc60d0ecc",
+            "zset m\t1.5\nn\t2\n"
+        ),
+        (
+            "16020166017600204aa9d1010000016ec00cffffffffffffffff5000331f0780de6208de",
+            "hash f\tv\t2000000000000\nn\t12\n"
+        ),
+    ]
+
+    @Test("what Valkey dumps is read", arguments: dumps)
+    func reads(_ dump: String, _ value: String) {
+        #expect(Self.decode(Self.bytes(dump)) == value)
+    }
+
+    /// With the version of the file and a right checksum behind it.
+    private static func sealed(_ content: [UInt8]) -> [UInt8] {
+        var bytes = ByteWriter()
+        bytes.write(raw: content + [7, 0])
+        bytes.write(CRC64.checksum(bytes.bytes[...]))
+        return bytes.bytes
+    }
+
+    @Test("lists of older versions are read")
+    func ziplists() {
+        let list: [UInt8] = [
+            19, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 1, 0x61, 3, 0xf6, 2, 0xfe, 0xfb, 0xff,
+        ]
+        #expect(Self.decode(Self.sealed([10, 19] + list)) == "list a\n5\n-5\n")
+        #expect(Self.decode(Self.sealed([14, 1, 19] + list)) == "list a\n5\n-5\n")
+    }
+
+    @Test("what is dumped here is read again, whatever the kind")
+    func roundTrips() throws {
+        let values = [
+            StoredValue(Array("plain".utf8)), StoredValue([]), StoredValue([0, 255, 10, 13]),
+            StoredValue(Array("a\nb\\n\n".utf8), .list), StoredValue(Array("a\n".utf8), .set),
+            StoredValue(Array("f\tv\ng\t\n".utf8), .hash),
+            StoredValue(Array("f\tv\t2000000000000\n".utf8), .hash),
+            StoredValue(Array("a\t-inf\nm\t1.5\n".utf8), .sortedSet),
+        ]
+        for value in values {
+            let dump = try #require(RedisDump.encoded(value))
+            #expect(RedisDump.decode(dump, longest: 1000) == value)
+        }
+        #expect(RedisDump.encoded(StoredValue([], .stream)) == nil)
+    }
+
+    @Test("what is damaged, cut or too long is refused, also with a right checksum")
+    func damage() {
+        var dice = SeededGenerator(seed: 3)
+        for (dump, _) in Self.dumps {
+            let content = Array(Self.bytes(dump).dropLast(10))
+            for count in 1..<content.count {
+                _ = RedisDump.decode(Self.sealed(Array(content.prefix(count))), longest: 1000)
+            }
+            for _ in 0..<2_000 {
+                var changed = content
+                for _ in 0..<Int.random(in: 1...3, using: &dice) {
+                    let place = Int.random(in: changed.indices, using: &dice)
+                    changed[place] = UInt8.random(in: 0...255, using: &dice)
+                }
+                let value = RedisDump.decode(Self.sealed(changed), longest: 1000)
+                #expect(value?.bytes.count ?? 0 <= 1000)
+            }
+            var broken = Self.bytes(dump)
+            broken[broken.count - 1] ^= 1
+            #expect(RedisDump.decode(broken, longest: 1000) == nil)
+        }
+        #expect(RedisDump.decode(Self.bytes(Self.dumps[2].dump), longest: 100) == nil)
+    }
+
+    @Test("RESTORE writes over nothing unless it is told to, and can set an expiry")
+    func restore() {
+        let dump = Self.bytes(Self.dumps[0].dump)
+        let context = Operation.Context(now: WallTime(milliseconds: 50), longestValue: 1000)
+        func restore(_ value: inout StoredValue?, _ words: String...) -> String {
+            let lifetime = Array(words[0].utf8)
+            let options = words.dropFirst().map { Array($0.utf8) }
+            let restore = Operation([Array("restore".utf8), lifetime, dump] + options)
+            return restore.apply(to: &value, context).text()
+        }
+        var value: StoredValue?
+        #expect(restore(&value, "100") == "OK")
+        #expect(value == StoredValue(Array("hello".utf8), expiry: WallTime(milliseconds: 150)))
+        #expect(restore(&value, "0").hasPrefix("BUSYKEY"))
+        #expect(restore(&value, "0", "replace") == "OK" && value?.expiry == nil)
+        value = nil
+        #expect(restore(&value, "40", "absttl") == "OK" && value == nil)
+        #expect(restore(&value, "-1").hasPrefix("ERR Invalid TTL"))
+    }
+}
