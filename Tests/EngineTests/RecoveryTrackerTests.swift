@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 import Testing
 
 @Suite("Recovery of a node that lost what it acknowledged")
@@ -111,4 +112,17 @@ struct RecoveryTrackerTests {
         joined.adopt(new.changing(members: [member(0), member(7)]))
         #expect(joined.remaining == 1024)
     }
+}
+
+private func node(_ number: Int) -> NodeID { NodeID(high: 7, low: UInt64(number)) }
+
+private func member(_ number: Int) -> Member {
+    Member(
+        id: node(number), name: "n\(number)", address: Address(host: "127.0.0.1", port: 7000),
+        zone: "", host: "", weight: 100, state: .active)
+}
+
+private func formed(_ members: [Member], replicas: Int = 3) -> Topology {
+    Topology.forming(
+        cluster: "test", clusterID: NodeID(high: 1, low: 1), members: members, replicas: replicas)
 }

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// When waiting things are due: a wheel of buckets, so that adding one costs nothing and nothing is
 /// ever cancelled. What comes due may be long gone; the owner looks it up and ignores it.
 ///

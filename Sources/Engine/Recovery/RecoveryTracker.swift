@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// Which partitions a node may answer for after it came back with less than it acknowledged (R5).
 ///
 /// A quorum of W owners acknowledged each write, this node perhaps among them. Having reconciled

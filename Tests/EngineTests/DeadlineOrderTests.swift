@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 import Testing
 
 @Suite("Deadlines far apart")
