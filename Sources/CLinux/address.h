@@ -4,8 +4,8 @@
 #include <sys/socket.h>
 
 /// Fills `storage` for a socket of `socket_family` (4 or 6) and returns its length.
-socklen_t grepvine_to_kernel(
+socklen_t grepvine_to_sockaddr(
     const struct grepvine_address *address, int socket_family, struct sockaddr_storage *storage);
 /// IPv4 addresses mapped into IPv6 become plain IPv4.
-void grepvine_from_kernel(
+void grepvine_from_sockaddr(
     const struct sockaddr_storage *storage, struct grepvine_address *address);

@@ -13,7 +13,7 @@ int grepvine_datagram_bind(const struct grepvine_address *address) {
     int off = 0;
     if (family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off);
     struct sockaddr_storage storage;
-    socklen_t length = grepvine_to_kernel(address, address->family, &storage);
+    socklen_t length = grepvine_to_sockaddr(address, address->family, &storage);
     if (bind(fd, (struct sockaddr *)&storage, length) < 0) {
         int code = errno;
         close(fd);
@@ -23,7 +23,7 @@ int grepvine_datagram_bind(const struct grepvine_address *address) {
 }
 
 /// Points each header at its slot of the slab and at its address.
-static void prepare(
+static void prepare_headers(
     struct mmsghdr *headers, struct iovec *vectors, struct sockaddr_storage *names,
     const uint8_t *slab, size_t slot, int count) {
     memset(headers, 0, sizeof *headers * (size_t)count);
@@ -43,17 +43,17 @@ int grepvine_datagram_receive(
     struct iovec vectors[BATCH];
     struct sockaddr_storage names[BATCH];
     if (count > BATCH) count = BATCH;
-    prepare(headers, vectors, names, slab, slot, count);
-    int got;
-    do got = recvmmsg(fd, headers, (unsigned)count, MSG_DONTWAIT, NULL);
-    while (got < 0 && errno == EINTR);
-    if (got < 0) return -errno;
-    for (int index = 0; index < got; index++) {
-        grepvine_from_kernel(&names[index], &datagrams[index].peer);
+    prepare_headers(headers, vectors, names, slab, slot, count);
+    int received;
+    do received = recvmmsg(fd, headers, (unsigned)count, MSG_DONTWAIT, NULL);
+    while (received < 0 && errno == EINTR);
+    if (received < 0) return -errno;
+    for (int index = 0; index < received; index++) {
+        grepvine_from_sockaddr(&names[index], &datagrams[index].peer);
         datagrams[index].length = headers[index].msg_len;
         datagrams[index].truncated = (headers[index].msg_hdr.msg_flags & MSG_TRUNC) != 0;
     }
-    return got;
+    return received;
 }
 
 int grepvine_datagram_send(
@@ -63,11 +63,11 @@ int grepvine_datagram_send(
     struct iovec vectors[BATCH];
     struct sockaddr_storage names[BATCH];
     if (count > BATCH) count = BATCH;
-    prepare(headers, vectors, names, slab, slot, count);
+    prepare_headers(headers, vectors, names, slab, slot, count);
     for (int index = 0; index < count; index++) {
         vectors[index].iov_len = datagrams[index].length;
         headers[index].msg_hdr.msg_namelen =
-            grepvine_to_kernel(&datagrams[index].peer, family, &names[index]);
+            grepvine_to_sockaddr(&datagrams[index].peer, family, &names[index]);
     }
     int sent;
     do sent = sendmmsg(fd, headers, (unsigned)count, MSG_DONTWAIT | MSG_NOSIGNAL);

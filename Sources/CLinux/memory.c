@@ -27,12 +27,12 @@ int grepvine_is_resident(const void *start, size_t count) {
     return 1;
 }
 
-void grepvine_fetch_pages(const void *start, size_t count) {
+void grepvine_prefetch_pages(const void *start, size_t count) {
     uintptr_t first = (uintptr_t)start & ~(page - 1);
     madvise((void *)first, (uintptr_t)start + count - first, MADV_WILLNEED);
 }
 
-void grepvine_await_pages(const void *start, size_t count) {
+void grepvine_load_pages(const void *start, size_t count) {
     const volatile char *bytes = start;
     for (size_t offset = 0; offset < count; offset += page) (void)bytes[offset];
     if (count > 0) (void)bytes[count - 1];
@@ -46,7 +46,7 @@ void grepvine_prefault(uintptr_t address) {
 #endif
 }
 
-void grepvine_return_memory(void) {
+void grepvine_trim_heap(void) {
 #ifdef __GLIBC__
     // malloc_trim leaves the free end of a thread's own heap alone, which may have 64 MiB. So that
     // is borrowed in blocks, whose pages are given back.
@@ -62,7 +62,7 @@ void grepvine_return_memory(void) {
 #endif
 }
 
-static void explain_bus_error(int number) {
+static void handle_sigbus(int number) {
     static const char text[] =
         "grepvine: a file in the data directory could not be read: the disk fails, or the file was"
         " cut short while the node ran\n";
@@ -72,9 +72,9 @@ static void explain_bus_error(int number) {
     raise(number);
 }
 
-void grepvine_explain_bus_errors(void) {
+void grepvine_install_sigbus_handler(void) {
     struct sigaction action;
     memset(&action, 0, sizeof action);
-    action.sa_handler = explain_bus_error;
+    action.sa_handler = handle_sigbus;
     sigaction(SIGBUS, &action, NULL);
 }

@@ -8,20 +8,20 @@
 
 #define BATCH 256
 
-static uint32_t to_kernel(uint32_t interest) {
+static uint32_t to_epoll_events(uint32_t interest) {
     return (interest & grepvine_readable ? (uint32_t)EPOLLIN : 0)
         | (interest & grepvine_writable ? (uint32_t)EPOLLOUT : 0)
         | (interest & grepvine_edges ? (uint32_t)(EPOLLET | EPOLLRDHUP) : 0);
 }
 
-static uint32_t from_kernel(uint32_t events) {
+static uint32_t from_epoll_events(uint32_t events) {
     return (events & EPOLLIN ? grepvine_readable : 0) | (events & EPOLLOUT ? grepvine_writable : 0)
-        | (events & EPOLLRDHUP ? grepvine_ending : 0)
+        | (events & EPOLLRDHUP ? grepvine_peer_closed : 0)
         | (events & (EPOLLHUP | EPOLLERR) ? grepvine_hung_up : 0);
 }
 
 static int control(int poll, int operation, int fd, uint64_t token, uint32_t interest) {
-    struct epoll_event event = {.events = to_kernel(interest), .data.u64 = token};
+    struct epoll_event event = {.events = to_epoll_events(interest), .data.u64 = token};
     return epoll_ctl(poll, operation, fd, &event) < 0 ? -errno : 0;
 }
 
@@ -41,7 +41,7 @@ int grepvine_poll_modify(int poll, int fd, uint64_t token, uint32_t interest) {
 int grepvine_poll_remove(int poll, int fd) { return control(poll, EPOLL_CTL_DEL, fd, 0, 0); }
 
 // Linux before 5.11 waits in milliseconds.
-static int wait_for(int poll, struct epoll_event *batch, int capacity, int64_t nanoseconds) {
+static int wait_for_events(int poll, struct epoll_event *batch, int capacity, int64_t nanoseconds) {
     if (nanoseconds > 0 && nanoseconds % 1000000 != 0) {
         struct timespec timeout = {nanoseconds / 1000000000, nanoseconds % 1000000000};
         long count = syscall(SYS_epoll_pwait2, poll, batch, capacity, &timeout, NULL, 0);
@@ -54,11 +54,11 @@ static int wait_for(int poll, struct epoll_event *batch, int capacity, int64_t n
 int grepvine_poll_wait(
     int poll, struct grepvine_event *events, int capacity, int64_t nanoseconds) {
     struct epoll_event batch[BATCH];
-    int count = wait_for(poll, batch, capacity < BATCH ? capacity : BATCH, nanoseconds);
+    int count = wait_for_events(poll, batch, capacity < BATCH ? capacity : BATCH, nanoseconds);
     if (count < 0) return errno == EINTR ? 0 : -errno;
     for (int index = 0; index < count; index++) {
         events[index].token = batch[index].data.u64;
-        events[index].ready = from_kernel(batch[index].events);
+        events[index].ready = from_epoll_events(batch[index].events);
     }
     return count;
 }
@@ -78,8 +78,8 @@ int grepvine_wakeup_signal(int fd) {
 
 int grepvine_wakeup_clear(int fd) {
     uint64_t count;
-    ssize_t got;
-    do got = read(fd, &count, sizeof count);
-    while (got < 0 && errno == EINTR);
-    return got < 0 && errno != EAGAIN ? -errno : 0;
+    ssize_t received;
+    do received = read(fd, &count, sizeof count);
+    while (received < 0 && errno == EINTR);
+    return received < 0 && errno != EAGAIN ? -errno : 0;
 }

@@ -16,44 +16,44 @@ int64_t grepvine_raise_descriptor_limit(void) {
     return limit.rlim_cur > INT64_MAX ? INT64_MAX : (int64_t)limit.rlim_cur;
 }
 
-static volatile pid_t program;
+static volatile pid_t child_pid;
 
-static void pass_on(int signal) {
-    int before = errno;
-    if (program > 0) kill(program, signal);
-    errno = before;
+static void forward_signal(int signal) {
+    int saved_errno = errno;
+    if (child_pid > 0) kill(child_pid, signal);
+    errno = saved_errno;
 }
 
-int64_t grepvine_start_program(char *const *words) {
-    static const int passed[] = {SIGINT, SIGTERM, SIGHUP};
-    sigset_t standard, none;
-    sigemptyset(&none);
-    sigemptyset(&standard);
-    sigaddset(&standard, SIGPIPE);
+int64_t grepvine_spawn_process(char *const *argv) {
+    static const int forwarded[] = {SIGINT, SIGTERM, SIGHUP};
+    sigset_t default_signals, empty_mask;
+    sigemptyset(&empty_mask);
+    sigemptyset(&default_signals);
+    sigaddset(&default_signals, SIGPIPE);
     posix_spawnattr_t attributes;
     int error = posix_spawnattr_init(&attributes);
     if (error) return -error;
-    posix_spawnattr_setsigdefault(&attributes, &standard);
-    posix_spawnattr_setsigmask(&attributes, &none);
+    posix_spawnattr_setsigdefault(&attributes, &default_signals);
+    posix_spawnattr_setsigmask(&attributes, &empty_mask);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
     pid_t process;
-    error = posix_spawnp(&process, words[0], NULL, &attributes, words, environ);
+    error = posix_spawnp(&process, argv[0], NULL, &attributes, argv, environ);
     posix_spawnattr_destroy(&attributes);
     if (error) return -error;
-    program = process;
+    child_pid = process;
     struct sigaction action;
     memset(&action, 0, sizeof action);
-    action.sa_handler = pass_on;
+    action.sa_handler = forward_signal;
     action.sa_flags = SA_RESTART;
-    for (size_t index = 0; index < sizeof passed / sizeof *passed; index++)
-        sigaction(passed[index], &action, NULL);
+    for (size_t index = 0; index < sizeof forwarded / sizeof *forwarded; index++)
+        sigaction(forwarded[index], &action, NULL);
     return process;
 }
 
-int grepvine_await_program(int64_t process) {
+int grepvine_wait_process(int64_t process) {
     int status;
     while (waitpid((pid_t)process, &status, 0) < 0)
         if (errno != EINTR) return -1;
-    program = 0;
+    child_pid = 0;
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }

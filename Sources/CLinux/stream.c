@@ -5,23 +5,23 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static int close_with(int fd) {
+static int close_with_errno(int fd) {
     int code = errno;
     close(fd);
     return -code;
 }
 
-static void set(int fd, int level, int option, int value) {
+static void set_option(int fd, int level, int option, int value) {
     setsockopt(fd, level, option, &value, sizeof value);
 }
 
 /// Small messages go at once, and a peer that vanished is noticed.
-static void tune(int fd) {
-    set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-    set(fd, IPPROTO_TCP, TCP_KEEPIDLE, 30);
-    set(fd, IPPROTO_TCP, TCP_KEEPINTVL, 10);
-    set(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
+static void configure_tcp(int fd) {
+    set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, 30);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 10);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, 3);
 }
 
 static int open_stream(const struct grepvine_address *address) {
@@ -33,12 +33,12 @@ static int open_stream(const struct grepvine_address *address) {
 int grepvine_listen(const struct grepvine_address *address, int backlog) {
     int fd = open_stream(address);
     if (fd < 0) return fd;
-    set(fd, SOL_SOCKET, SO_REUSEADDR, 1);
-    if (address->family == 6) set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
+    set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    if (address->family == 6) set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
     struct sockaddr_storage storage;
-    socklen_t length = grepvine_to_kernel(address, address->family, &storage);
-    if (bind(fd, (struct sockaddr *)&storage, length) < 0) return close_with(fd);
-    return listen(fd, backlog) < 0 ? close_with(fd) : fd;
+    socklen_t length = grepvine_to_sockaddr(address, address->family, &storage);
+    if (bind(fd, (struct sockaddr *)&storage, length) < 0) return close_with_errno(fd);
+    return listen(fd, backlog) < 0 ? close_with_errno(fd) : fd;
 }
 
 int grepvine_accept(int fd, struct grepvine_address *peer) {
@@ -48,26 +48,26 @@ int grepvine_accept(int fd, struct grepvine_address *peer) {
     do accepted = accept4(fd, (struct sockaddr *)&storage, &length, SOCK_NONBLOCK | SOCK_CLOEXEC);
     while (accepted < 0 && (errno == EINTR || errno == ECONNABORTED));
     if (accepted < 0) return -errno;
-    tune(accepted);
-    grepvine_from_kernel(&storage, peer);
+    configure_tcp(accepted);
+    grepvine_from_sockaddr(&storage, peer);
     return accepted;
 }
 
 int grepvine_connect(const struct grepvine_address *address, int segment, int *pending) {
     int fd = open_stream(address);
     if (fd < 0) return fd;
-    tune(fd);
-    if (segment > 0) set(fd, IPPROTO_TCP, TCP_MAXSEG, segment);
+    configure_tcp(fd);
+    if (segment > 0) set_option(fd, IPPROTO_TCP, TCP_MAXSEG, segment);
     struct sockaddr_storage storage;
-    socklen_t length = grepvine_to_kernel(address, address->family, &storage);
+    socklen_t length = grepvine_to_sockaddr(address, address->family, &storage);
     *pending = 0;
     if (connect(fd, (struct sockaddr *)&storage, length) == 0) return fd;
-    if (errno != EINPROGRESS && errno != EINTR) return close_with(fd);
+    if (errno != EINPROGRESS && errno != EINTR) return close_with_errno(fd);
     *pending = 1;
     return fd;
 }
 
-int grepvine_limit_silence(int fd, int milliseconds) {
+int grepvine_set_tcp_user_timeout(int fd, int milliseconds) {
     unsigned value = (unsigned)milliseconds;
     int code = setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &value, sizeof value);
     return code < 0 ? -errno : 0;
@@ -84,16 +84,16 @@ int grepvine_local_address(int fd, struct grepvine_address *address) {
     struct sockaddr_storage storage;
     socklen_t length = sizeof storage;
     if (getsockname(fd, (struct sockaddr *)&storage, &length) < 0) return -errno;
-    grepvine_from_kernel(&storage, address);
+    grepvine_from_sockaddr(&storage, address);
     return 0;
 }
 
 // Not `recv` and `send`: those take two atomic operations each, to let threads be cancelled.
 int64_t grepvine_receive(int fd, void *bytes, size_t count) {
-    ssize_t got;
-    do got = syscall(SYS_recvfrom, fd, bytes, count, 0, NULL, NULL);
-    while (got < 0 && errno == EINTR);
-    return got < 0 ? -errno : got;
+    ssize_t received;
+    do received = syscall(SYS_recvfrom, fd, bytes, count, 0, NULL, NULL);
+    while (received < 0 && errno == EINTR);
+    return received < 0 ? -errno : received;
 }
 
 int64_t grepvine_send(int fd, const void *bytes, size_t count) {

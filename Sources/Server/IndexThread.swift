@@ -40,7 +40,7 @@ final class IndexThread: @unchecked Sendable {
         func forget() {
             guard workspace != nil else { return }
             workspace = nil
-            grepvine_return_memory()
+            grepvine_trim_heap()
         }
         tasks.serve(idle: forget) { batch in
             for task in batch where !tasks.isOver {

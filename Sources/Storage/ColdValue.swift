@@ -17,10 +17,10 @@ package struct ColdValue: Sendable {
     }
 
     /// Lets the disk begin, and returns at once.
-    package func fetch() { grepvine_fetch_pages(segment.base + range.lowerBound, range.count) }
+    package func fetch() { grepvine_prefetch_pages(segment.base + range.lowerBound, range.count) }
 
     /// Returns when the disk is done.
-    package func wait() { grepvine_await_pages(segment.base + range.lowerBound, range.count) }
+    package func wait() { grepvine_load_pages(segment.base + range.lowerBound, range.count) }
 }
 
 extension RecordStore {

@@ -20,7 +20,7 @@ extension RecordView {
     }
 
     /// Lets the disk begin to read a cold record, and returns at once.
-    package func fetch() { if isHead { grepvine_fetch_pages(cold.start, size) } }
+    package func fetch() { if isHead { grepvine_prefetch_pages(cold.start, size) } }
 
     /// Bytes that the record takes where it is.
     @inline(__always)

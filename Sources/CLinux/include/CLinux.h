@@ -39,7 +39,7 @@ static const uint32_t grepvine_hung_up = 4;
 /// Report changes, not states: interest only.
 static const uint32_t grepvine_edges = 8;
 /// The peer will send no more; reported with `grepvine_edges`.
-static const uint32_t grepvine_ending = 16;
+static const uint32_t grepvine_peer_closed = 16;
 
 struct grepvine_event {
     uint64_t token;
@@ -68,7 +68,7 @@ int grepvine_accept(int fd, struct grepvine_address *peer);
 int grepvine_connect(const struct grepvine_address *address, int segment, int *pending);
 /// Ends the connection once something that was sent is not confirmed for so long; the kernel would
 /// go on for a quarter of an hour, ever more rarely.
-int grepvine_limit_silence(int fd, int milliseconds);
+int grepvine_set_tcp_user_timeout(int fd, int milliseconds);
 /// 0 when the connection was made.
 int grepvine_connect_result(int fd);
 int grepvine_local_address(int fd, struct grepvine_address *address);
@@ -123,24 +123,24 @@ int64_t grepvine_raise_descriptor_limit(void);
 
 /// Starts the program that the first of `words` names, as a shell finds it; null ends them. From
 /// then on SIGINT, SIGTERM and SIGHUP to this process go to that one. Returns its id, or −errno.
-int64_t grepvine_start_program(char *const *words);
+int64_t grepvine_spawn_process(char *const *argv);
 /// Waits for the end of a program: its exit code, or 128 and the number of the signal, as shells
 /// say it.
-int grepvine_await_program(int64_t process);
+int grepvine_wait_process(int64_t process);
 
 /// Whether the system has `count` bytes of a mapped file in memory, so that reading them waits for
 /// no disk.
 int grepvine_is_resident(const void *start, size_t count);
 /// Asks the system to read them, and returns at once.
-void grepvine_fetch_pages(const void *start, size_t count);
+void grepvine_prefetch_pages(const void *start, size_t count);
 /// Returns when they are there.
-void grepvine_await_pages(const void *start, size_t count);
+void grepvine_load_pages(const void *start, size_t count);
 /// Gives the system the memory back that was freed since. C libraries keep some tens of megabytes
 /// for later.
-void grepvine_return_memory(void);
+void grepvine_trim_heap(void);
 
 /// Backs the page at `address` with memory, as a write would. Does nothing where nothing writable
 /// is mapped, or before Linux 5.14.
 void grepvine_prefault(uintptr_t address);
 /// From now on the process says what happened when a mapped file cannot be read, and ends.
-void grepvine_explain_bus_errors(void);
+void grepvine_install_sigbus_handler(void);

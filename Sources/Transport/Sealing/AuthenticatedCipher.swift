@@ -30,7 +30,7 @@ package final class AuthenticatedCipher {
                 return Int32(0)
             }
             let end = bytes.count - Self.tagSize
-            return grepvine_gcm_seal(
+            return grepvine_gcm_encrypt(
                 sealing, base + clear - Self.nonceSize, base, Int32(clear), base + clear,
                 Int32(end - clear), base + end)
         }
@@ -44,7 +44,7 @@ package final class AuthenticatedCipher {
                 return false
             }
             let end = bytes.count - Self.tagSize
-            return grepvine_gcm_open(
+            return grepvine_gcm_decrypt(
                 opening, base + clear - Self.nonceSize, base, Int32(clear), base + clear,
                 Int32(end - clear), base + end) == 1
         }

@@ -101,7 +101,7 @@ package final class Connection {
     /// sends it again ever more rarely, so that a connection stays dead long after the network is
     /// well again.
     package func limitSilence(to time: Duration) {
-        _ = grepvine_limit_silence(descriptor, Int32(clamping: time.wholeMilliseconds))
+        _ = grepvine_set_tcp_user_timeout(descriptor, Int32(clamping: time.wholeMilliseconds))
     }
 
     /// Whether the connection was made, once the descriptor is writable or hung up.

@@ -22,7 +22,7 @@ package struct Readiness: Sendable {
     package var isReadable: Bool { ready & grepvine_readable != 0 }
     package var isWritable: Bool { ready & grepvine_writable != 0 }
     /// The peer has sent its last byte, which may be behind others (with `Interest.edges`).
-    package var isEnding: Bool { ready & grepvine_ending != 0 }
+    package var isEnding: Bool { ready & grepvine_peer_closed != 0 }
     /// The connection is gone both ways, or failed. Reading tells which.
     package var isHungUp: Bool { ready & grepvine_hung_up != 0 }
 }

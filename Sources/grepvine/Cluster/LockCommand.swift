@@ -58,7 +58,7 @@ private struct Program {
             await withCheckedContinuation { continuation in
                 _ = WorkerThread.detach("program") {
                     continuation.resume(
-                        returning: ExitCode(rawValue: grepvine_await_program(process)))
+                        returning: ExitCode(rawValue: grepvine_wait_process(process)))
                 }
             }
         } onCancel: {
@@ -72,6 +72,6 @@ private struct Program {
         }
         defer { for argument in arguments { free(argument) } }
         arguments.append(nil)
-        return grepvine_start_program(arguments)
+        return grepvine_spawn_process(arguments)
     }
 }

@@ -21,7 +21,7 @@ extension Command {
         let servers = try CoreNodes.servers(
             configuration, count: invocation.values.integer("cores"), invocation.values)
         StopSignals.watch { for server in servers { server.stop() } }
-        if configuration.dataDirectory != nil { grepvine_explain_bus_errors() }
+        if configuration.dataDirectory != nil { grepvine_install_sigbus_handler() }
         try CoreNodes.run(servers)
         return .success
     }
