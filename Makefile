@@ -1,22 +1,22 @@
-# Everything that people and CI run. `make help` lists the targets.
+# Build, test and benchmark targets for developers and CI. `make help` lists the targets.
 
 SWIFT ?= swift
-# Seeds of the simulation: a range, or a single number to replay one.
+# Simulator seeds: a range, or a single seed to replay.
 SEEDS ?= 1..500
 SIM_FLAGS ?=
 BENCH_FLAGS ?=
-# Where the large tree for grep is, or will be.
+# Directory of the grep benchmark corpus; `make corpus` creates it.
 CORPUS ?= corpus
 TEST_FLAGS ?=
-# Where `make install` puts things.
+# Installation prefix for `make install`.
 PREFIX ?= /usr/local
 
-# One set of flags for every build, so that no target rebuilds what another has built.
+# All targets use the same flags, so that they share build products.
 BUILD_FLAGS = --explicit-target-dependency-import-check error
-# Tests, too, run optimised code: simulated clusters take a fifth of the time. They need testing
-# enabled in every module; what speed needs is in Package.swift.
+# Tests use the optimised build, in which simulations run five times faster. They need
+# -enable-testing in every module. The optimisation flags are in Package.swift.
 RELEASE_FLAGS = $(BUILD_FLAGS) -c release -Xswiftc -enable-testing $(DEBUG_INFO)
-# Backtraces and profiles need lines only. Describing each variable takes a fifth of the build.
+# Backtraces and profiles need only line tables. Full debug info takes a fifth of the build time.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
 RELEASED = $$($(SWIFT) build $(RELEASE_FLAGS) --show-bin-path)
 FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
@@ -29,90 +29,90 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
 
-deps: ## install the Debian packages that are missing: libraries, and tools that tests call
+deps: ## install missing Debian packages (libraries and test tools)
 	@Scripts/install-packages.sh pkg-config zlib1g-dev libmsgpack-dev libssl-dev liblua5.1-0-dev \
 		lua-cjson-dev ripgrep redis-tools python3-redis iproute2
 
 bench-deps: deps
 	@Scripts/install-packages.sh redis-server
 
-build: deps ## build everything, tests too, for debugging
+build: deps ## build all targets and tests in debug mode
 	$(SWIFT) build $(BUILD_FLAGS) --build-tests
 
-release: deps ## build the optimised binary, and nothing that it does not need
+release: deps ## build only the optimised grepvine binary
 	$(SWIFT) build $(RELEASE_FLAGS) --product grepvine
 
-install: release ## put the binary, its manual page and completions below PREFIX
+install: release ## install the binary, manual page and shell completions under PREFIX
 	Scripts/install.sh "$(RELEASED)/grepvine" "$(DESTDIR)$(PREFIX)"
 
-quick: build ## most tests, in less than a minute
+quick: build ## run most of the tests (under a minute)
 	@Scripts/test.sh $(SWIFT) test $(BUILD_FLAGS) --skip-build \
 		--skip "$$(grep '^[A-Z]' Tests/thorough.txt | paste -s -d '|')" $(TEST_FLAGS)
 
-test: deps ## all tests, of optimised code
+test: deps ## run all tests against the optimised build
 	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --skip-build $(TEST_FLAGS)
 
-lint: ## is everything formatted?
+lint: ## check source formatting
 	$(SWIFT) format lint --recursive --strict $(FORMATTED)
 
-format: ## format everything in place
+format: ## format all Swift sources in place
 	$(SWIFT) format --recursive --in-place $(FORMATTED)
 
-sim: deps ## simulate clusters: make sim SEEDS=17 replays one seed
+sim: deps ## run the cluster simulator; make sim SEEDS=17 replays one seed
 	$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-sim
 	"$(RELEASED)/grepvine-sim" --seeds $(SEEDS) $(SIM_FLAGS)
 
-check: lint test sim ## everything that CI does
+check: lint test sim ## run the CI checks: lint, test and sim
 
-# The debug build is there much sooner, and `make quick` uses it as well.
-demo: deps ## three nodes, real documents, one node killed
-	@test -x .build/debug/grepvine || echo "This builds first, which takes about three minutes" \
+# The demo uses the debug build, which compiles much faster and is shared with `make quick`.
+demo: deps ## start three nodes, load and search documents, and kill one node
+	@test -x .build/debug/grepvine || echo "Building first, which takes about three minutes" \
 		"on two cores; the demo itself takes half a minute."
 	$(SWIFT) build $(BUILD_FLAGS) --product grepvine
 	GREPVINE_BINARY="$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)/grepvine" \
 		Scripts/demo.sh
 
-bench: bench-deps release ## one node beside redis-server, then three nodes
+bench: bench-deps release ## benchmark one node against redis-server, then a three-node cluster
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		Scripts/bench.sh $(BENCH_FLAGS)
 
-corpus: ## a real tree of 450 MB for grep, in CORPUS
+corpus: ## download a 450 MB grep corpus into CORPUS
 	bench/corpus.sh "$(CORPUS)"
 
-bench-grep: deps corpus release ## grep --files beside ripgrep, and codesearch if it is installed
+bench-grep: deps corpus release ## compare grep --files with ripgrep and (if present) codesearch
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/grep.sh "$(CORPUS)" $(BENCH_FLAGS)
 
-bench-replicated: release ## three nodes beside Valkey and its replicas, in three minutes
+bench-replicated: release ## compare three nodes with replicated Valkey (3 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/replicated.sh
 
-bench-cores: release ## one process with a node for each core, in two minutes
+bench-cores: release ## measure scaling with one node per core in one process (2 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/cores.sh
 
-bench-tails: release ## the slowest requests while nodes grep, expire, repair or die, in four minutes
+bench-tails: release ## measure tail latency during grep, expiry, repair and a crash (4 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/tails.sh
 
-bench-memory: release ## resident bytes for each key, also after overwriting, in two minutes
+bench-memory: release ## measure resident memory per key, before and after overwrites (2 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/memory.sh
 
-bench-replication: release ## outages, packet loss and soaks of three nodes, in six minutes
+bench-replication: release ## run outage, packet loss and soak tests on three nodes (6 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/replication/kpi.py $(BENCH_FLAGS)
 
-bench-disk: bench-deps release ## a node with a data directory beside redis-server, in four minutes
+bench-disk: bench-deps release ## compare persistence with redis-server (4 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/disk.sh
 
-grep-parity: corpus release ## 200 patterns and 60 flags beside ripgrep, on the large tree
+grep-parity: corpus release ## check 200 patterns and 60 flags against ripgrep on the corpus
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 	GREPVINE_GREP_TREE="$(abspath $(CORPUS))/tree" \
 		Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --filter RipgrepParityTests
 
-clean: ## forget what was built
+clean: ## remove build products
 	$(SWIFT) package clean

@@ -1,15 +1,16 @@
 #!/usr/bin/env bash
-# One node beside redis-server, then three nodes through one of them and straight to the owners.
-# Servers run on the first core and the load on the last; every figure is a median of rounds.
-# Arguments go to `grepvine bench`. To keep a table: make bench | tee bench/results/NAME.txt
+# Benchmarks one node against redis-server, then a three-node cluster with proxied and direct
+# routing. The servers run on the first core and the load generator on the last. Each figure is the
+# median of several rounds. Arguments are passed to `grepvine bench`.
+# To save the results: make bench | tee bench/results/NAME.txt
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source Scripts/cluster.sh
 
-last=$(($(nproc) - 1))
+last_core=$(($(nproc) - 1))
 base=$(free_ports "${BENCH_PORT:-27946}" 10)
 
-measure() { taskset -c "$last" timeout 900 "$grepvine" bench "$@"; }
+measure() { taskset -c "$last_core" timeout 900 "$grepvine" bench "$@"; }
 
 echo "machine: $(nproc) cores, $(uname -sr)"
 "$grepvine" version
@@ -34,9 +35,10 @@ for node in 1 2 3; do
         --http-port $((base + node + 6)) --max-memory 2g
 done
 for node in 1 2 3; do await 30 is_ready $((base + node + 6)); done
-# A core that is not busy, where the way decides, and one that is, where the work does.
-for calls in 16 50; do
-    printf '\n== three nodes on one core, QUORUM, %s calls: through one node, then direct\n' \
-        "$calls"
-    measure --server "$seeds" --mode both --consistency quorum --keys 100000 --clients "$calls" "$@"
+# With 16 clients the core has idle time and network hops dominate; with 50, CPU time dominates.
+for clients in 16 50; do
+    printf '\n== three nodes on one core, QUORUM, %s concurrent requests: proxied, then direct\n' \
+        "$clients"
+    measure --server "$seeds" --mode both --consistency quorum --keys 100000 \
+        --clients "$clients" "$@"
 done

@@ -1,5 +1,5 @@
-# Sourced by the scripts that start nodes on loopback. Everything that is started here is stopped
-# here, by its process id, however the script ends.
+# Shared functions for scripts that start nodes on loopback. Every process launched with `start` is
+# stopped by process ID when the script exits, including on errors and signals.
 
 grepvine=${GREPVINE_BINARY:-.build/release/grepvine}
 [[ -x $grepvine ]] || {
@@ -25,7 +25,7 @@ at_exit() {
     local status=$? name
     if ((status)); then
         for name in "${!pids[@]}"; do
-            echo "--- last lines of $name" >&2
+            echo "--- last log lines of $name" >&2
             tail -n 15 "$scratch/$name.log" >&2 || true
         done
     fi
@@ -36,7 +36,7 @@ at_exit() {
 trap at_exit EXIT
 trap 'exit 130' INT TERM
 
-# start NAME COMMAND…: runs it in the background with its output in a log.
+# start NAME COMMAND…: runs COMMAND in the background, logging to $scratch/NAME.log.
 start() {
     local name=$1
     shift
@@ -47,7 +47,7 @@ start() {
 
 is_open() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
-# free_ports BASE COUNT: the first of COUNT ports in a row that nobody listens on.
+# free_ports BASE COUNT: prints the first of COUNT consecutive unused ports, from BASE upwards.
 free_ports() {
     local base=$1 count=$2 port
     while ((base < 60000)); do
@@ -70,20 +70,20 @@ is_ready() {
     [[ $status == *' 200'* ]]
 }
 
-# await SECONDS COMMAND…: until the command succeeds.
+# await SECONDS COMMAND…: retries COMMAND until it succeeds or SECONDS have elapsed.
 await() {
     local deadline=$((SECONDS + $1))
     shift
     until "$@"; do
         ((SECONDS < deadline)) || {
-            echo "waited too long for: $*" >&2
+            echo "timed out waiting for: $*" >&2
             return 1
         }
         sleep 0.1
     done
 }
 
-# median COLUMN FILE: of numbers that are separated by blanks.
+# median COLUMN FILE: prints the median of a column of space-separated numbers.
 median() {
     cut -d ' ' -f "$1" "$2" | sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Shows that a change leaves behaviour as it was: two builds of the simulator must give the same
-# trace hash for every seed. Names the seeds that differ; `--seed N --verbose` shows where.
+# Verifies that a change preserves behaviour: two simulator builds must produce the same trace hash
+# for every seed. Prints the seeds that differ; use `--seed N --verbose` to find the divergence.
 #   Scripts/compare-traces.sh OLD-SIMULATOR NEW-SIMULATOR [SEEDS=500]
 set -euo pipefail
 (($# >= 2)) || { echo "usage: $0 OLD-SIMULATOR NEW-SIMULATOR [SEEDS]" >&2 && exit 2; }
@@ -13,7 +13,7 @@ for ((seed = 1; seed <= seeds; seed++)); do
     if old=$(trace "$1" "$seed") && new=$(trace "$2" "$seed") && [[ $old == "$new" ]]; then
         equal=$((equal + 1))
     else
-        echo "seed $seed differs, or fails"
+        echo "seed $seed: the traces differ or a run failed"
     fi
 done
 echo "$equal of $seeds traces are equal"

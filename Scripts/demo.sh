@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Three real nodes, real documents, one node killed. Prints each command and what it answered;
-# fails when a step does.
+# Starts three nodes, loads and searches documents, then kills and restarts one node. Prints each
+# command with its output, and exits with an error if a step fails. See docs/demo.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source Scripts/cluster.sh
@@ -11,22 +11,22 @@ resp() { echo $((base + $1 + 2)); }
 http() { echo $((base + $1 + 5)); }
 seeds="127.0.0.1:$(rpc 1),127.0.0.1:$(rpc 2),127.0.0.1:$(rpc 3)"
 
-say() { printf '\n# %s\n' "$*"; }
+narrate() { printf '\n# %s\n' "$*"; }
 
-quoted() {
-    local word line='$' words=("$@")
-    (($# <= 24)) || words=("${@:1:4}" '…' "${@:$#-2}")
-    for word in "${words[@]}"; do
-        [[ $word == "$grepvine" ]] && word=grepvine
-        [[ $word =~ ^[A-Za-z0-9_./:=,@%+…-]+$ ]] || word="'$word'"
-        line+=" $word"
+print_command() {
+    local argument line='$' arguments=("$@")
+    (($# <= 24)) || arguments=("${@:1:4}" '…' "${@:$#-2}")
+    for argument in "${arguments[@]}"; do
+        [[ $argument == "$grepvine" ]] && argument=grepvine
+        [[ $argument =~ ^[A-Za-z0-9_./:=,@%+…-]+$ ]] || argument="'$argument'"
+        line+=" $argument"
     done
     printf '%s\n' "$line"
 }
 
-# run COMMAND…: shows it, runs it for a minute at most, and keeps what it said in $output.
+# run COMMAND…: prints COMMAND, runs it with a 60 s timeout, and saves its output in $output.
 run() {
-    quoted "$@"
+    print_command "$@"
     local status=0
     output=$(timeout 60 "$@" 2>&1 </dev/null) || status=$?
     printf '%s\n' "$output"
@@ -40,7 +40,7 @@ fail() {
 
 expect() { [[ $output == *"$1"* ]] || fail "expected '$1'"; }
 
-# cli NODE COMMAND…: the command line, pointed at one node.
+# cli NODE COMMAND…: runs a grepvine subcommand against the given node.
 cli() {
     local node=$1
     shift
@@ -52,16 +52,16 @@ start_node() {
         "$grepvine" serve --name "n$1" --cluster demo --expect 3 --replicas 3 --seeds "$seeds"
         --port "$(rpc "$1")" --resp-port "$(resp "$1")" --http-port "$(http "$1")"
     )
-    quoted "${command[@]}"
+    print_command "${command[@]}"
     start "n$1" "${command[@]}"
 }
 
-say "three nodes that know one another's addresses and nothing else"
+narrate "Start three nodes. They form a cluster from a list of seed addresses."
 for node in 1 2 3; do start_node "$node"; done
 for node in 1 2 3; do await 30 is_ready "$(http "$node")"; done
 cli 1 members
 
-say "documents of this machine: licences and package documentation"
+narrate "Load this machine's licence texts and package documentation."
 documents=(/usr/share/common-licenses)
 if (($(du -sk /usr/share/doc | cut -f1) < 262144)); then
     documents+=(/usr/share/doc)
@@ -69,10 +69,10 @@ else
     mapfile -t -O 1 documents < <(
         find /usr/share/doc -mindepth 1 -maxdepth 1 -type d | sort | head -n 200)
 fi
-# Some machines have a page there that is too long for a value; 3 says that part was left out.
+# Exit code 3 means a partial load: on some machines a file exceeds the value size limit.
 cli 1 load "${documents[@]}" || [ $? = 3 ]
 
-say "any node takes a write, every node reads it"
+narrate "Write a key through one node and read it through the others."
 cli 1 set greeting 'hello from node one'
 cli 2 get greeting
 expect 'hello from node one'
@@ -85,52 +85,52 @@ if command -v redis-cli >/dev/null; then
 fi
 cli 2 explain greeting
 
-say "grep every document in the cluster"
+narrate "Search all documents in the cluster with a regular expression."
 cli 3 grep -n --heading --limit 5 'WITHOUT WARRANT(Y|IES)'
 expect WARRANT
 cli 3 grep -c -i 'free software' --prefix /usr/share/common-licenses
-whole=$output
+baseline=$output
 
-say "node n3 dies without a word"
-quoted kill -9 "${pids[n3]}"
+narrate "Crash n3 with SIGKILL."
+print_command kill -9 "${pids[n3]}"
 stop n3 KILL
 
-say "a QUORUM write and read go on, because two of three owners are enough"
+narrate "QUORUM writes and reads still succeed: they need only two of the three replicas."
 cli 1 set --consistency quorum greeting 'hello without node three'
 cli 2 get --consistency quorum greeting
 expect 'hello without node three'
 
-members_know() {
+n3_has_state() {
     "$grepvine" members --server "127.0.0.1:$(rpc 1)" 2>/dev/null | grep -q "n3.*$1"
 }
 
-say "gossip notices"
-await 30 members_know dead
+narrate "The gossip failure detector marks n3 as dead."
+await 30 n3_has_state dead
 cli 1 members
 
-say "ALL needs the missing owner, so it fails at once and names it"
+narrate "A write at ALL needs every replica, so it fails immediately and names the missing node."
 if cli 1 set --consistency all greeting 'not possible now'; then
-    fail "a write at ALL succeeded without one owner"
+    fail "a write at ALL succeeded while a replica was down"
 fi
 expect n3
 
-say "grep still covers every document: the other owners search for n3"
+narrate "Search results are still complete: the remaining replicas cover n3's partitions."
 cli 1 grep -c -i 'free software' --prefix /usr/share/common-licenses
-[[ $output == "$whole" ]] || fail "grep found something else without n3"
+[[ $output == "$baseline" ]] || fail "grep returned different results while n3 was down"
 
-say "n3 comes back as itself and is filled again before it answers reads"
+narrate "Restart n3. It rejoins and recovers its data from the other replicas before serving reads."
 start_node 3
 await 60 is_ready "$(http 3)"
 cli 3 get greeting
 expect 'hello without node three'
 cli 3 members
 
-say "all three stop"
+narrate "Stop all three nodes."
 for node in 1 2 3; do stop "n$node"; done
 cat <<'END'
-the demo is over: every step did what it said
+The demo is complete: all steps succeeded.
 
-Go on yourself:
-  make install PREFIX="$HOME/.local"    # an optimised grepvine, manual page and completions
-  grepvine dev                          # three nodes on this machine, and what to try on them
+Next steps:
+  make install PREFIX="$HOME/.local"    # install the optimised binary, manual page and completions
+  grepvine dev                          # start three local nodes and print example commands
 END

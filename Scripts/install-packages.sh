@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs the Debian packages it is given, when they are missing. Silent and offline when
-# everything is there already.
+# Installs those of the given Debian packages that are missing. If all are installed, the script
+# prints nothing and does not use the network.
 set -euo pipefail
 
 if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
-    echo "not a Debian system: please see to these yourself: $*" >&2
+    echo "not a Debian system: install these packages manually: $*" >&2
     echo "on macOS: brew install pkg-config zlib msgpack openssl@3 ripgrep redis" >&2
     exit 0
 fi
@@ -19,7 +19,7 @@ done
 as_root=()
 if ((EUID != 0)); then
     if ! command -v sudo >/dev/null; then
-        echo "as root, please: apt-get install ${missing[*]}" >&2
+        echo "sudo not found; run as root: apt-get install ${missing[*]}" >&2
         exit 1
     fi
     as_root=(sudo)

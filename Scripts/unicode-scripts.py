@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""Makes Sources/Search/Unicode/ScriptTable.swift from the files of Debian's package unicode-data:
+"""Generates Sources/Search/Unicode/ScriptTable.swift from Debian's unicode-data package:
     Scripts/unicode-scripts.py /usr/share/unicode > Sources/Search/Unicode/ScriptTable.swift
-The standard library of Swift does not know to which script a scalar belongs."""
+The Swift standard library does not expose the Unicode Script property."""
 import re
 import sys
 
 DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
-def short(number):
+def base36(number):
     text = DIGITS[number % 36]
     while number >= 36:
         number //= 36
@@ -26,35 +26,35 @@ def ranges(path):
     return found
 
 
-def joined(pairs):
-    whole = []
+def merge_adjacent(pairs):
+    merged = []
     for low, high in sorted(pairs):
-        if whole and whole[-1][1] + 1 == low:
-            whole[-1] = (whole[-1][0], high)
+        if merged and merged[-1][1] + 1 == low:
+            merged[-1] = (merged[-1][0], high)
         else:
-            whole.append((low, high))
-    return whole
+            merged.append((low, high))
+    return merged
 
 
-def coded(pairs):
+def encode(pairs):
     parts, end = [], 0
-    for low, high in joined(pairs):
-        parts.append(short(low - end) + ("." + short(high - low) if high > low else ""))
+    for low, high in merge_adjacent(pairs):
+        parts.append(base36(low - end) + ("." + base36(high - low) if high > low else ""))
         end = high
     return ",".join(parts)
 
 
-folder = sys.argv[1]
-first = open(folder + "/Scripts.txt", encoding="utf-8").readline()
+directory = sys.argv[1]
+first = open(directory + "/Scripts.txt", encoding="utf-8").readline()
 version = first.split("-")[1].split(".txt")[0]
 aliases = {}
-for line in open(folder + "/PropertyValueAliases.txt", encoding="utf-8"):
+for line in open(directory + "/PropertyValueAliases.txt", encoding="utf-8"):
     fields = [field.strip() for field in line.split("#")[0].split(";")]
     if fields[0] == "sc":
         aliases[fields[2]] = fields[1]
 text = " ".join(
-    f"{name.lower().replace('_', '')}:{aliases[name].lower()}:{coded(pairs)}"
-    for name, pairs in sorted(ranges(folder + "/Scripts.txt").items()))
+    f"{name.lower().replace('_', '')}:{aliases[name].lower()}:{encode(pairs)}"
+    for name, pairs in sorted(ranges(directory + "/Scripts.txt").items()))
 print(f"""/// The scripts of Unicode {version}, by `Scripts/unicode-scripts.py`: not for editing.
 ///
 /// `name:short name:ranges`, each range as the distance of its first scalar from the last one of
@@ -62,6 +62,6 @@ print(f"""/// The scripts of Unicode {version}, by `Scripts/unicode-scripts.py`:
 enum ScriptTable {{
     static let text = \"\"\"""")
 for start in range(0, len(text), 90):
-    piece = text[start:start + 90]
-    print("        " + piece + ("\\" if start + 90 < len(text) else ""))
+    chunk = text[start:start + 90]
+    print("        " + chunk + ("\\" if start + 90 < len(text) else ""))
 print('        """\n}')

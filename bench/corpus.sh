@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# A real tree of about 450 MB for grep: sources, headers, documentation, word lists in three
-# alphabets, JSON, and some binary files. Debian packages are downloaded and unpacked, not
-# installed; what is there already is kept.
-#   bench/corpus.sh FOLDER          the tree, in FOLDER/tree, and FOLDER/packed: its files as one
-#   bench/corpus.sh FOLDER large    with the sources of Linux: about 1.8 GB
+# Builds a grep corpus of about 450 MB: source code, headers, documentation, word lists in three
+# alphabets, JSON and some binary files. The script downloads and unpacks Debian packages without
+# installing them, and skips packages that are already unpacked.
+#   bench/corpus.sh DIR          writes the files to DIR/tree and their concatenation to DIR/packed
+#   bench/corpus.sh DIR large    also includes the Linux sources (about 1.8 GB in total)
 set -euo pipefail
 
 [ $# -ge 1 ] || { sed -n '2,6s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -27,7 +27,7 @@ for archive in tree/usr/src/linux-source-*.tar.xz; do
     tar -xf "$archive" -C tree/usr/src
     rm "$archive"
 done
-# Files that are compressed say nothing to a grep.
+# Compressed files contain no searchable text.
 find tree -type f \( -name '*.gz' -o -name '*.xz' \) -delete
 
 if [ ! -e packed ]; then

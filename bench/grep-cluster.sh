@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Three nodes on this machine with every document on all of them: greps while documents are written,
-# and reads while greps run. Times are microseconds.
+# Measures grep latency during writes, and read latency during greps, on three local nodes that each
+# hold every document. Times are in microseconds.
 #   GREPVINE_BINARY=… bench/grep-cluster.sh TREE [COPIES] > bench/results/NAME.txt
-# The tree is loaded COPIES times, under other keys each time (default 3).
+# The tree is loaded COPIES times, each time under a different key prefix (default 3).
 set -euo pipefail
 [ $# -ge 1 ] || { sed -n '2,5s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 tree=$(cd "$1" && pwd)
@@ -47,10 +47,10 @@ echo "documents: $(metric $((base + 6)) keys) keys," \
     "$(($(metric $((base + 6)) memory_live_bytes) / 1000000)) MB live on each node"
 
 patterns=(--grep pthread_atfork --grep 'no such text at all' --grep 'func.*Reader')
-printf '\n== greps, nothing else going on\n'
+printf '\n== grep on an idle cluster\n'
 "$grepvine" bench --server "$seeds" --seconds 5 "${patterns[@]}"
 
-printf '\n== the same while 2,000 values of 1 KiB a second are set at QUORUM\n'
+printf '\n== grep during 2,000 QUORUM writes/s of 1 KiB values\n'
 start writer "$grepvine" bench --resp "$resp" --test set --size 1024 --keys 100000 --rate 2000 \
     --rounds 1 --seconds 40 --skip-load
 "$grepvine" bench --server "$seeds" --seconds 5 "${patterns[@]}"
@@ -60,9 +60,9 @@ reads() {
     "$grepvine" bench --resp "$resp" --test get --keys 100000 --size 1024 --skip-load --clients 8 \
         --rate 5000 --rounds 5 --seconds 2 2>/dev/null
 }
-printf '\n== 5,000 reads a second, nothing else going on\n'
+printf '\n== 5,000 reads/s on an idle cluster\n'
 reads
-# One grep after the other that has to look at every byte.
+# Runs full-scan greps back to back.
 cat >"$scratch/greps.sh" <<EOF
 while :; do
     "$grepvine" grep -c --server "$seeds" '[0-9]{3}-[0-9]{4}' >/dev/null || true
@@ -70,11 +70,11 @@ done
 EOF
 start greps bash "$scratch/greps.sh"
 sleep 1
-printf '\n== the same while greps read every document, one after the other\n'
+printf '\n== 5,000 reads/s during full-scan greps, one client process per grep\n'
 reads
 stop greps
 start greps "$grepvine" bench --server "$seeds" --seconds 15 --grep '[0-9]{3}-[0-9]{4}'
 sleep 1
-printf '\n== the same while one client that goes on does them, without processes that begin\n'
+printf '\n== 5,000 reads/s during full-scan greps from one long-running client\n'
 reads
 stop greps

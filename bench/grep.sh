@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Counts the lines that match, on the tree that bench/corpus.sh made: grepvine over its files and
-# over the tree packed into one file, beside ripgrep over both and codesearch's index. One thread,
-# warm, medians of rounds that take turns; every count must be equal.
+# Compares grepvine with ripgrep and codesearch at counting matching lines in the corpus built by
+# bench/corpus.sh, as separate files and as one concatenated file. Runs use one thread and a warm
+# page cache. Times are medians of interleaved rounds. grepvine's counts must equal ripgrep's.
 #   bench/grep.sh FOLDER [ROUNDS]
-# To keep a table: make bench-grep CORPUS=FOLDER | tee bench/results/NAME.txt
+# To save the results: make bench-grep CORPUS=FOLDER | tee bench/results/NAME.txt
 set -euo pipefail
 
 [ $# -ge 1 ] || { sed -n '2,7s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 folder=$1
 rounds=${2:-5}
-: "${GREPVINE_BINARY:?names the tool that is measured}"
+: "${GREPVINE_BINARY:?must be set to the binary to benchmark}"
 grepvine=$GREPVINE_BINARY
 unset "${!GREPVINE_@}"
 packed=$folder/packed
@@ -19,16 +19,16 @@ trap 'rm -rf "$times"' EXIT
 
 patterns=(
     'unregister_shrinker|rare literal' 'return|common literal' 'the|more common literal'
-    'zqzqzqzq|no match' '-i out of memory|literal, any case' 'привет|Cyrillic'
-    '-i привет|Cyrillic, any case' 'qz|two bytes' 'foo|bar|baz|quux|corge|alternation'
+    'zqzqzqzq|no match' '-i out of memory|literal, ignore case' 'привет|Cyrillic'
+    '-i привет|Cyrillic, ignore case' 'qz|two bytes' 'foo|bar|baz|quux|corge|alternation'
     'spin_.*_irqrestore|wildcard' '^int main\(|anchored'
     '[0-9]{3}-[0-9]{4}|no literal' '[0-9]{1,3}\.[0-9]{1,3}\.[0-9]{1,3}\.[0-9]{1,3}|address'
     '[A-Z][a-z]+[A-Z][a-z]+|no literal, common' '[A-Za-z]{50}|long class'
     '\w+_init\w*\(void\)|words and a literal' 'E0[0-9]{3}7|literal and digits'
-    '[a-q][^u-z]{13}x|too many states' '\b.{200,400}\bfoo|too many states, too'
+    '[a-q][^u-z]{13}x|state explosion' '\b.{200,400}\bfoo|state explosion, counted'
 )
 
-# Milliseconds that a command takes, appended to a file; its sum of counts on standard output.
+# measure FILE COMMAND…: appends the run time (units of 10 µs) to FILE and prints the total count.
 measure() {
     local file=$1 start end
     shift
@@ -65,27 +65,27 @@ printf '%-26s %9s %9s %6s %9s %9s %6s %9s %9s\n' pattern 'rg files' ours ratio '
     ratio csearch lines
 for entry in "${patterns[@]}"; do
     name=${entry##*|}
-    words=(-e "${entry%|*}")
-    case $entry in -i\ *) words=(-i -e "${entry:3:$((${#entry} - ${#name} - 4))}") ;; esac
+    arguments=(-e "${entry%|*}")
+    case $entry in -i\ *) arguments=(-i -e "${entry:3:$((${#entry} - ${#name} - 4))}") ;; esac
     rm -f "$times"/*
     for ((round = 0; round < rounds; round++)); do
-        a=$(measure theirs_files theirs_files "${words[@]}")
-        b=$(measure ours_files ours_files "${words[@]}")
-        c=$(measure theirs_packed theirs_packed "${words[@]}")
-        d=$(measure ours_packed ours_packed "${words[@]}")
+        a=$(measure theirs_files theirs_files "${arguments[@]}")
+        b=$(measure ours_files ours_files "${arguments[@]}")
+        c=$(measure theirs_packed theirs_packed "${arguments[@]}")
+        d=$(measure ours_packed ours_packed "${arguments[@]}")
         [ "$a" = "$b" ] && [ "$c" = "$d" ] || {
             echo "counts differ for $name: $a and $b over files, $c and $d packed" >&2
             exit 1
         }
         if [ -n "$has_index" ]; then
-            case ${words[0]} in -i) found=$(measure index index -i "${words[2]}") ;;
-            *) found=$(measure index index "${words[1]}") ;; esac
+            case ${arguments[0]} in -i) found=$(measure index index -i "${arguments[2]}") ;;
+            *) found=$(measure index index "${arguments[1]}") ;; esac
         fi
     done
     search=-
     if [ -n "$has_index" ]; then
         search=$(median index)
-        # Its index leaves out files, so that its count may be too small.
+        # The codesearch index omits some files, so its count can be too low.
         [ "$found" = "$a" ] || search="$search*"
     fi
     rf=$(median theirs_files) of=$(median ours_files)
@@ -93,4 +93,4 @@ for entry in "${patterns[@]}"; do
     printf '%-26s %9s %9s %6s %9s %9s %6s %9s %9s\n' "$name" "$rf" "$of" "$(ratio "$rf" "$of")" \
         "$rp" "$op" "$(ratio "$rp" "$op")" "$search" "$d"
 done
-echo "ratio: ripgrep's time over ours. *: another count, because the index leaves out files"
+echo "ratio: ripgrep's time divided by ours. *: the count differs because the index omits files"

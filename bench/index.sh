@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Greps of one node with indexes and without, beside ripgrep over the same tree as files and as one
-# packed file (its best case), and beside csearch where it is installed; then what indexing costs
-# writes. Every time is a median, in microseconds.
+# Compares grep on one node, with and without the trigram index, with ripgrep (on separate files and
+# on one concatenated file, its best case) and with csearch if installed. Then measures the cost of
+# indexing on writes. Times are in microseconds: medians for grepvine, best of three for the others.
 #   GREPVINE_BINARY=… bench/index.sh TREE > bench/results/NAME.txt
 set -euo pipefail
 [ $# -eq 1 ] || { sed -n '2,5s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -30,7 +30,7 @@ serve() {
     await 30 is_ready $(($2 + 2))
 }
 
-# The processor time of a node's index thread, in hundredths of a second.
+# Prints the CPU time of a node's index thread, in hundredths of a second.
 index_ticks() {
     local task
     for task in /proc/"${pids[$1]}"/task/*; do
@@ -46,7 +46,7 @@ is_indexed() {
     [ "$before" = "$after" ] && [ "$after" -gt 0 ]
 }
 
-# best_of_three COMMAND…: microseconds.
+# best_of_three COMMAND…: prints the shortest of three run times, in microseconds.
 best_of_three() {
     local best=999999999 start end
     for _ in 1 2 3; do
@@ -64,7 +64,7 @@ for pattern in "${patterns[@]}"; do greps+=(--grep "$pattern"); done
 echo "machine: $(nproc) cores, $(uname -sr)"
 "$grepvine" version
 serve indexed "$base" on
-serve plain $((base + 4)) off
+serve unindexed $((base + 4)) off
 for port in "$base" $((base + 4)); do
     "$grepvine" load "$tree" --server "127.0.0.1:$port" 2>&1 | tail -1
 done
@@ -74,9 +74,9 @@ ticks=$(index_ticks indexed)
 covered=$(metric $((base + 2)) grep_indexed_bytes)
 size=$(metric $((base + 2)) grep_index_bytes)
 echo "index: $((covered / 1000000)) MB covered by $((size / 1000000)) MB," \
-    "$((1000 * size / covered)) thousandths;" \
-    "built at $((bytes / 10000 / (ticks + 1))) MB/s of a core"
-for name in indexed plain; do
+    "$((1000 * size / covered)) per mille;" \
+    "built at $((bytes / 10000 / (ticks + 1))) MB/s per core"
+for name in indexed unindexed; do
     port=$base
     [ "$name" = indexed ] || port=$((base + 4))
     printf '\n== %s\n' "$name"
@@ -102,8 +102,8 @@ for pattern in "${patterns[@]}"; do
 done
 
 stop indexed
-stop plain
-printf '\n== SET of 64 bytes with indexing and without, taking turns\n'
+stop unindexed
+printf '\n== SET, 64-byte values: alternating rows with and without indexing\n'
 serve on "$base" on
 serve off $((base + 4)) off
 loaded=()

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What a key of 16 bytes with a value of 64 takes of one node's memory, after loading and after
-# overwriting, with and without the index for greps; beside valkey-server if it is in the path.
+# Measures resident memory per key (16-byte keys, 64-byte values) after loading and after
+# overwriting, with and without the grep index. Also measures valkey-server if it is on PATH.
 #   [GREPVINE_BINARY=…] [KEYS=1000000] [SECONDS_EACH=20] bench/memory.sh > bench/results/NAME.txt
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,19 +13,19 @@ base=$(free_ports "${BENCH_PORT:-26946}" 3)
 resident() { awk '/^VmRSS/ { print $2 }' "/proc/${pids[server]}/status"; }
 ticks() { awk '{ print $14 + $15 }' "/proc/${pids[server]}/stat"; }
 
-# Cleaning and indexing are over when the server has rested for six seconds.
-is_resting() {
+# Compaction and indexing are considered finished once the server has been idle for six seconds.
+is_idle() {
     local before
     before=$(ticks)
     sleep 6
     (($(ticks) - before < 10))
 }
 
-# after OPTION…: resident bytes for each key after a load, beyond those of the empty server.
-after() {
+# bytes_per_key OPTION…: runs a workload and prints resident bytes per key above the empty server's.
+bytes_per_key() {
     "$grepvine" bench --resp "127.0.0.1:$base" --keys "$keys" --pipeline 64 --rounds 1 "$@" \
         >/dev/null 2>&1
-    await 600 is_resting
+    await 600 is_idle
     printf ' %12d' $((($(resident) - empty) * 1024 / keys))
 }
 
@@ -36,13 +36,13 @@ measure() {
     await 30 is_open "$base"
     sleep 1
     empty=$(resident)
-    after --test get --seconds 1
-    after --test set --seconds "$window" --skip-load
+    bytes_per_key --test get --seconds 1
+    bytes_per_key --test set --seconds "$window" --skip-load
     echo
     stop server
 }
 
-echo "resident bytes for each of $keys keys; overwritten at full speed for $window s"
+echo "resident bytes per key with $keys keys; overwritten at maximum rate for $window s"
 printf '%-28s %12s %12s\n' '' loaded overwritten
 for index in on off; do
     measure "grepvine --grep-index $index" "$grepvine" serve --resp-port "$base" \

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Three nodes on one core, with the load on another: reads and writes a second that a majority has
-# seen, beside Valkey with a primary and two replicas, where each batch of SET ends with WAIT 1.
+# Compares the quorum throughput of three nodes with a Valkey primary and two replicas, where each
+# SET batch ends with WAIT 1. The servers share one core and the load generator runs on another.
 #   [GREPVINE_BINARY=…] [OLD=…] [ROUNDS=3] bench/replicated.sh > bench/results/NAME.txt
-# OLD is another grepvine to measure in turns with this one. valkey-server and valkey-benchmark 9.1
-# must be in the path: conda-forge has them in its package valkey-server.
+# OLD is a second grepvine binary to measure in interleaved rounds. valkey-server and
+# valkey-benchmark 9.1 must be on PATH; conda-forge's valkey-server package provides both.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source Scripts/cluster.sh
 
 server=$(command -v valkey-server) && load=$(command -v valkey-benchmark) || {
-    echo "valkey-server and valkey-benchmark 9.1 must be in the path; conda-forge's package" \
-        "valkey-server has them" >&2
+    echo "valkey-server and valkey-benchmark 9.1 must be on PATH; install conda-forge's" \
+        "valkey-server package" >&2
     exit 2
 }
 rounds=${ROUNDS:-3}
@@ -18,8 +18,8 @@ base=$(free_ports "${BENCH_PORT:-30946}" 9)
 clients=48
 keys=100000
 
-answers() { redis-cli -p "$1" get no-such-key >/dev/null 2>&1; }
-takes_writes() { [[ $(redis-cli -p "$1" set warm up 2>/dev/null) == OK ]]; }
+is_serving() { redis-cli -p "$1" get no-such-key >/dev/null 2>&1; }
+accepts_writes() { [[ $(redis-cli -p "$1" set warm up 2>/dev/null) == OK ]]; }
 
 start_grepvine() {
     local seeds="127.0.0.1:$base,127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2))" n
@@ -27,9 +27,9 @@ start_grepvine() {
         start "n$n" taskset -c 0 "$1" serve --name "n$n" --port $((base + n)) \
             --resp-port $((base + 3 + n)) --http-port $((base + 6 + n)) --seeds "$seeds" --expect 3
     done
-    for n in 0 1 2; do await 60 takes_writes $((base + 3 + n)); done
+    for n in 0 1 2; do await 60 accepts_writes $((base + 3 + n)); done
     ports=($((base + 3)) $((base + 4)) $((base + 5)))
-    # Older builds took some writes of one key through several nodes for conflicts at first.
+    # Just after startup, older builds misreported writes of a key via several nodes as conflicts.
     sleep 1
 }
 
@@ -41,39 +41,39 @@ start_valkey() {
         ((n == 0)) || replica=(--replicaof 127.0.0.1 "$base")
         start "n$n" taskset -c 0 "$server" --port $((base + n)) --dir "$scratch/v$n" --save '' \
             "${replica[@]}"
-        await 30 answers $((base + n))
+        await 30 is_serving $((base + n))
     done
     await 60 eval "redis-cli -p $base info replication | grep -q connected_slaves:2"
     ports=("$base")
 }
 
-# Hundredths of a second of processor that the three have taken.
+# Prints the total CPU time of the three servers, in hundredths of a second.
 ticks() {
     for n in 0 1 2; do cat "/proc/${pids[n$n]}/stat"; done |
         awk '{ t += $14 + $15 } END { print t }'
 }
 
-# run OPERATIONS REQUESTS OPTION…: so many requests, spread over the servers, which do so many
-# operations. Prints operations a second, microseconds of processor for each, and the highest p99 of
-# the loads in milliseconds.
+# run OPERATIONS REQUESTS OPTION…: spreads REQUESTS requests over the servers; OPERATIONS excludes
+# the WAIT commands among them. Prints operations per second, CPU time per operation in
+# microseconds, and the highest p99 latency of any load generator in milliseconds.
 run() {
-    local count=$1 requests=$2 began before took jobs=() job port
+    local count=$1 requests=$2 started before elapsed jobs=() job port
     shift 2
     rm -f "$scratch"/load-*
     before=$(ticks)
-    began=$(date +%s%N)
+    started=$(date +%s%N)
     for port in "${ports[@]}"; do
         taskset -c 1 "$load" -p "$port" -c $((clients / ${#ports[@]})) -r "$keys" -d 64 --csv \
             -n $((requests / ${#ports[@]})) "$@" >"$scratch/load-$port" 2>&1 &
         jobs+=($!)
     done
-    # A load ends at the first error, which would look like speed.
+    # A load generator exits at the first error, which would otherwise inflate the throughput.
     for job in "${jobs[@]}"; do wait "$job" || { cat "$scratch"/load-* >&2 && exit 1; }; done
-    took=$((($(date +%s%N) - began) / 1000))
+    elapsed=$((($(date +%s%N) - started) / 1000))
     tail -q -n 1 "$scratch"/load-* | tr -d '"' |
-        awk -F , -v count="$count" -v took="$took" -v ticks=$(($(ticks) - before)) '
+        awk -F , -v count="$count" -v elapsed="$elapsed" -v ticks=$(($(ticks) - before)) '
             $7 > p99 { p99 = $7 }
-            END { printf "%d %.1f %.1f\n", count * 1e6 / took, ticks * 1e4 / count, p99 }'
+            END { printf "%d %.1f %.1f\n", count * 1e6 / elapsed, ticks * 1e4 / count, p99 }'
 }
 
 declare -A commands=(
@@ -92,7 +92,7 @@ row() {
     fi
 }
 
-# measure NAME: makes the keys, then each row for about three seconds, by the rate of a short trial.
+# measure NAME: loads the keys, then runs each row for about 3 s, calibrated by a short trial.
 measure() {
     local each trial
     row "$1" SET-16 $((keys * 3)) >/dev/null
@@ -120,9 +120,9 @@ echo "machine: $(nproc) cores, $(uname -sr)"
 "$server" --version
 echo
 cat <<TEXT
-$clients connections, values of 64 bytes, $keys keys, medians of $rounds rounds in turns.
-For each server: operations a second, microseconds of processor for each, p99 in milliseconds, and
-grepvine's rate divided by its own. Valkey's GET asks the primary alone.
+$clients connections, 64-byte values, $keys keys, medians of $rounds interleaved rounds.
+Columns per server: ops/s, CPU time per operation (us), p99 latency (ms), and grepvine's throughput
+divided by that server's. Valkey serves GET from the primary only.
 
 TEXT
 printf '%-5s %-8s' '' pipeline
@@ -139,8 +139,8 @@ for each in "${rows[@]}"; do
     echo
 done
 
-# The speed of a shared machine changes from minute to minute.
-printf '\nThe lowest and the highest ratio of a single round:\n\n'
+# Report the range as well, because the performance of a shared machine varies between rounds.
+printf '\nMinimum and maximum ratio in a single round:\n\n'
 for each in "${rows[@]}"; do
     printf '%-5s %-8s' "${each%-*}" "${each#*-}"
     for name in "${names[@]:1}"; do

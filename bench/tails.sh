@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# How long the slowest of a thousand requests takes while three nodes do something else as well:
-# 2,500 reads and 2,500 writes a second at QUORUM through one node, in four minutes.
+# Measures p99 and p99.9 latency while three nodes do background work. The load is 2,500 reads/s
+# and 2,500 writes/s at QUORUM through one node. A run takes about four minutes.
 #   [GREPVINE_BINARY=…] [SECONDS_EACH=10] [KEYS=1000000] [ROUNDS=3] bench/tails.sh
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -19,9 +19,9 @@ start_node() {
         --data "$scratch/data$1" --fsync off --hints-memory 1m
 }
 
-# load TEST: one line of JSON about `window` seconds of it.
+# load TEST: runs TEST for `window` seconds and prints the result as one line of JSON.
 load() {
-    # Ahead of the nodes: what it says is how long they take, not how long it waits for a core.
+    # Run at a higher priority than the nodes, so that latency excludes client scheduling delay.
     nice -n -10 "$grepvine" bench --resp "$resp" --test "$1" --rate 2500 --clients 25 \
         --keys "$keys" --seconds "$window" --rounds 1 --skip-load --json 2>/dev/null || true
 }
@@ -30,7 +30,7 @@ field() { grep -o "\"$1\":[0-9]*" "$2" | head -n 1 | cut -d : -f 2; }
 
 milliseconds() { awk -v n="$(field "$1" "$2")" 'BEGIN { printf "%.2f", n / 1e6 }'; }
 
-# measure NAME [COMMAND…]: while the command runs, which is ended afterwards if it still does.
+# measure NAME [COMMAND…]: measures latency while COMMAND runs, then stops COMMAND if necessary.
 measure() {
     local name=$1 loads=() other='' test
     shift
@@ -55,8 +55,8 @@ measure() {
     ((round > 0)) || names+=("$name")
 }
 
-# Each line that a pattern without literals matches, again and again. The program that asks runs
-# behind the nodes, as if on another machine, and its last grep is over before the next measurement.
+# Repeats a full-scan grep (a pattern without literals). The client runs at the lowest priority to
+# approximate a remote client, and its last grep finishes before the next measurement starts.
 grep_all() {
     trap exit TERM
     while :; do
@@ -64,7 +64,7 @@ grep_all() {
     done
 }
 
-# write COUNT OPTION…: so many new keys, sent at once through the first node.
+# write COUNT OPTION…: writes COUNT new keys in one pipeline through the first node.
 write() {
     local count=$1
     shift
@@ -78,17 +78,17 @@ for ((round = 0; round < rounds; round++)); do
     for n in 0 1 2; do start_node "$n"; done
     for n in 0 1 2; do await 60 is_ready $((base + 6 + n)); done
     "$grepvine" bench --resp "$resp" --test get --keys "$keys" --seconds 1 --rounds 1 &>/dev/null
-    # Until what was loaded has its indexes for greps.
+    # Wait for the nodes to index the loaded data.
     sleep 10
-    measure 'at rest'
-    measure 'greps over everything' grep_all
+    measure 'no background work'
+    measure 'full-scan greps' grep_all
     write 100000 PX $((window * 500))
     measure '100,000 keys expire'
     stop n2
     write 100000
     start_node 2
     await 60 is_ready $((base + 8))
-    measure '100,000 keys that one owner lacks'
+    measure 'repair of 100,000 keys on one replica'
     measure 'a node is killed' kill -KILL "${pids[n1]}"
     unset 'pids[n1]'
     for n in 0 2; do stop "n$n"; done
@@ -99,8 +99,8 @@ echo "machine: $(nproc) cores, $(uname -sr)"
 "$grepvine" version
 cat <<TEXT
 
-Latency in milliseconds at 2,500 reads and 2,500 writes a second for $window s through one of three
-nodes, QUORUM, $keys keys, values of 64 bytes. Medians of $rounds rounds; errors of all rounds.
+Latency in ms at 2,500 reads/s and 2,500 writes/s for $window s through one of three nodes, QUORUM,
+$keys keys, 64-byte values. Latencies are medians of $rounds rounds; errors are totals.
 TEXT
 printf '%-42s %9s %9s %7s %9s %9s %7s\n' '' 'GET p99' 'p99.9' errors 'SET p99' 'p99.9' errors
 for name in "${names[@]}"; do

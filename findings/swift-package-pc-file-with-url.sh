@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# SwiftPM refuses a pkg-config file in which a variable holds a URL, and builds without its flags.
+# SwiftPM rejects a pkg-config file in which a variable holds a URL, and builds without its flags.
 #
 # Versions: Swift 6.3.1; lua-bitop-dev 1.0.2-7 and pkg-config 1.8.1 of Debian 12.
-# The file has the line `url=http://…`. pkg-config answers all flags of the library. SwiftPM takes
-# the colon for that of a field such as `Libs:`, does not know the variable afterwards, and says:
+# The file contains the line `url=http://…`, which pkg-config accepts. SwiftPM mistakes the colon
+# for the separator of a field such as `Libs:`, leaves the variable undefined, and reports:
 #   warning: parsing error(s): Expected a value for variable 'url' in …/lua5.1-bitop.pc
-# With any value that has no colon it finds the flags. Whoever wants such a library names it in
-# `linkerSettings` instead. This ends with 0 as long as that is so.
+# SwiftPM finds the flags if the value contains no colon. Workaround: name the library in
+# `linkerSettings`. The script exits with 0 while the bug is present.
 set -euo pipefail
 
-folder=$(mktemp --directory)
-trap 'rm -r "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp --directory)
+trap 'rm -r "$directory"' EXIT
+cd "$directory"
 apt-get -qq download lua-bitop-dev=1.0.2-7 2>/dev/null
 dpkg-deb --extract lua-bitop-dev_*.deb library
 export PKG_CONFIG_PATH="$PWD/pc"
@@ -35,14 +35,14 @@ echo 'print("built")' >Sources/main/main.swift
 swift --version 2>/dev/null | head -1
 echo "pkg-config: $(pkg-config --cflags lua5.1-bitop)"
 swift build >first.log 2>&1
-refusal="Expected a value for variable 'url'"
-echo "SwiftPM:    $(grep --only-matching "$refusal" first.log | sort --unique)"
-grep --quiet "$refusal" first.log
+warning="Expected a value for variable 'url'"
+echo "SwiftPM:    $(grep --only-matching "$warning" first.log | sort --unique)"
+grep --quiet "$warning" first.log
 sed -i 's/^url=.*/url=none/' pc/lua5.1-bitop.pc
 rm -r .build
 swift build >second.log 2>&1
 if grep "Expected a value" second.log; then
-    echo "another value is refused as well"
+    echo "SwiftPM also rejects a value without a colon"
     exit 1
 fi
-echo "SwiftPM:    takes the same file with url=none"
+echo "SwiftPM:    accepts the same file with url=none"

@@ -1,5 +1,5 @@
-// One node of HashiCorp's memberlist that logs what it believes, in the shape of Grepvine's log.
-// Not built by the Makefile: see README.md beside it.
+// A HashiCorp memberlist node that logs membership events in Grepvine's JSON log format.
+// The Makefile does not build it; see README.md in this directory.
 package main
 
 import (
@@ -16,13 +16,13 @@ import (
 
 type events struct{}
 
-func say(event string, node *memberlist.Node) {
+func logEvent(event string, node *memberlist.Node) {
 	now := time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
 	fmt.Printf("{\"time\":%q,\"event\":%q,\"member\":%q}\n", now, event, node.Name)
 }
 
-func (events) NotifyJoin(node *memberlist.Node)   { say("member-joined", node) }
-func (events) NotifyLeave(node *memberlist.Node)  { say("member-died", node) }
+func (events) NotifyJoin(node *memberlist.Node)   { logEvent("member-joined", node) }
+func (events) NotifyLeave(node *memberlist.Node)  { logEvent("member-died", node) }
 func (events) NotifyUpdate(node *memberlist.Node) {}
 
 // memberlist NAME HOST PORT SEEDS [KEY]: seeds are comma-separated, the key is hexadecimal.

@@ -1,23 +1,23 @@
 #!/usr/bin/env python3
-"""What replication promises, measured on three real processes and printed as one table.
+"""Measures the replication targets on three real processes and prints the results as a table.
 
-    make bench-replication                  the short form, about six minutes
-    bench/replication/kpi.py ROW…           some rows: outage crash loss divergence idle loaded
-    bench/replication/kpi.py long ROW…      an outage of five minutes, soaks of thirty
+    make bench-replication                  all scenarios in short form, about six minutes
+    bench/replication/kpi.py ROW…           selected rows: outage crash loss divergence idle loaded
+    bench/replication/kpi.py long ROW…      five-minute outages and thirty-minute soak tests
 
-Rows, and what each must keep:
+Scenarios (one row each) and their targets:
 
-    outage       a node is stopped under steady writes and goes on: hints drained in < 2 min
-    crash        a node is killed under steady writes and starts anew: the same
-                 (both: fewer than 0.1 % of the writes fail meanwhile)
-    loss         every node loses a tenth of what it sends: < 0.5 % of QUORUM writes fail
-    divergence   10,000 keys that one owner missed and that no hint holds: equal within one
-                 interval of anti-entropy after that owner can be reached again
-    idle         nothing happens: no epoch, repair or hint counter moves, memory stays
-    loaded       writes, packet loss and pauses by turns: memory as after the warm-up, within 5 %
+    outage       a node is paused and resumed under steady writes: hints drain in < 2 min, and
+                 < 0.1 % of writes fail during the outage
+    crash        a node is killed and restarted under steady writes: same targets as outage
+    loss         every node drops 10 % of outgoing packets: < 0.5 % of QUORUM writes fail
+    divergence   one replica misses 10,000 keys with hints disabled: the replicas converge within
+                 one anti-entropy interval after it becomes reachable
+    idle         no requests: epoch, repair and hint counters do not change, and memory is stable
+    loaded       writes with alternating packet loss and pauses: memory grows < 5 % after warm-up
 
-GREPVINE_BINARY names the tool, .build/release/grepvine unless it is set. Exit code 1 when a row
-misses its goal.
+GREPVINE_BINARY is the binary to test (default .build/release/grepvine). The exit code is 1 if a
+scenario misses its target.
 """
 
 import argparse
@@ -48,23 +48,23 @@ def free_ports(count):
     return ports
 
 
-def until(what, limit, condition, pause=0.05):
-    """The seconds that it took."""
+def wait_until(what, limit, condition, pause=0.05):
+    """Polls until `condition` holds and returns the elapsed seconds."""
     start = time.monotonic()
     while not condition():
         if time.monotonic() - start > limit:
-            raise SystemExit(f"not within {limit} s: {what}")
+            raise SystemExit(f"timed out after {limit} s waiting until {what}")
         time.sleep(pause)
     return time.monotonic() - start
 
 
 class Cluster:
-    """Three nodes on loopback; ends exactly those that it started."""
+    """A three-node cluster on loopback. On exit it stops only the processes it started."""
 
-    def __init__(self, *words, preset="local"):
+    def __init__(self, *args, preset="local"):
         ports = free_ports(9)
         self.rpc, self.resp, self.http = ports[:3], ports[3:6], ports[6:]
-        self.words = ["--gossip-preset", preset, *words]
+        self.args = ["--gossip-preset", preset, *args]
         self.directory = tempfile.mkdtemp(prefix="grepvine-kpi-")
         self.processes = [None] * 3
 
@@ -72,7 +72,7 @@ class Cluster:
         for node in range(3):
             self.start(node)
         for node in range(3):
-            until(f"n{node + 1} is ready", 30, lambda: self.is_ready(node))
+            wait_until(f"n{node + 1} is ready", 30, lambda: self.is_ready(node))
         return self
 
     def __exit__(self, error, *_):
@@ -91,7 +91,7 @@ class Cluster:
             self.processes[node] = subprocess.Popen(
                 [BINARY, "serve", "--name", f"n{node + 1}", "--port", str(self.rpc[node]),
                  "--resp-port", str(self.resp[node]), "--http-port", str(self.http[node]),
-                 "--seeds", seeds, "--expect", "3", "--enable-chaos", *self.words],
+                 "--seeds", seeds, "--expect", "3", "--enable-chaos", *self.args],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def kill(self, node):
@@ -103,8 +103,8 @@ class Cluster:
 
     def get(self, node, path):
         url = f"http://127.0.0.1:{self.http[node]}{path}"
-        with urllib.request.urlopen(url, timeout=5) as answer:
-            return answer.read().decode()
+        with urllib.request.urlopen(url, timeout=5) as response:
+            return response.read().decode()
 
     def is_ready(self, node):
         try:
@@ -120,31 +120,31 @@ class Cluster:
         return self.metrics(node)[name]
 
     def memory(self, node):
-        """Resident bytes."""
+        """Returns the node's resident memory in bytes."""
         with open(f"/proc/{self.processes[node].pid}/status") as status:
             return int(re.search(r"VmRSS:\s+(\d+)", status.read()).group(1)) << 10
 
-    def tool(self, node, *words):
+    def cli(self, node, *args):
         return subprocess.run(
-            [BINARY, *words, "--server", f"127.0.0.1:{self.rpc[node]}"],
+            [BINARY, *args, "--server", f"127.0.0.1:{self.rpc[node]}"],
             capture_output=True, text=True)
 
-    def chaos(self, node, *words):
+    def chaos(self, node, *args):
         for _ in range(5):
-            done = self.tool(node, "chaos", *words)
-            # A machine with other things to do may keep a node waiting for a while.
+            done = self.cli(node, "chaos", *args)
+            # Retry on exit code 4: a node on a busy machine can be slow to reply.
             if done.returncode != 4:
                 break
         if done.returncode:
             raise SystemExit(done.stderr)
 
     def sync(self, limit=300):
-        done = self.tool(0, "await-sync", "--timeout", f"{limit}s")
+        done = self.cli(0, "await-sync", "--timeout", f"{limit}s")
         if done.returncode:
             raise SystemExit(done.stdout + done.stderr)
 
     def alive(self, node):
-        """Members that one node takes for alive."""
+        """Returns the number of members that the node considers alive."""
         return self.metric(node, 'members{state="alive"}')
 
     def log(self, node):
@@ -152,7 +152,7 @@ class Cluster:
             return log.read()
 
 
-class Face:
+class RESPConnection:
     """A Redis connection that sends commands in pipelines."""
 
     def __init__(self, port, level=None):
@@ -164,11 +164,11 @@ class Face:
 
     def send(self, commands):
         text = bytearray()
-        for words in commands:
-            text += b"*%d\r\n" % len(words)
-            for word in words:
-                word = word.encode()
-                text += b"$%d\r\n%s\r\n" % (len(word), word)
+        for args in commands:
+            text += b"*%d\r\n" % len(args)
+            for arg in args:
+                arg = arg.encode()
+                text += b"$%d\r\n%s\r\n" % (len(arg), arg)
         self.socket.sendall(text)
 
     def reply(self):
@@ -184,8 +184,8 @@ class Face:
 
 
 class Writer(threading.Thread):
-    """Writes at a steady rate through one node and counts what fails. When answers come late, what
-    was due meanwhile is written as soon as they are there."""
+    """Writes at a steady rate through one node and counts failures. After a slow reply, the
+    writer sends the overdue writes immediately to catch up."""
 
     def __init__(self, port, rate, keys, prefix, size=100):
         super().__init__(daemon=True)
@@ -193,23 +193,23 @@ class Writer(threading.Thread):
         self.value = "x" * size
         self.done = self.failed = 0
         self.reasons = {}
-        self.over = threading.Event()
+        self.stopped = threading.Event()
 
     def run(self):
-        face = Face(self.port)
+        connection = RESPConnection(self.port)
         start, sent = time.monotonic(), 0
-        while not self.over.is_set():
+        while not self.stopped.is_set():
             due = int((time.monotonic() - start) * self.rate)
             if due == sent:
                 time.sleep(0.002)
                 continue
             batch = range(sent, min(due, sent + 500))
-            face.send([("SET", f"{self.prefix}:{n % self.keys}", f"{n}{self.value}")
-                       for n in batch])
+            connection.send([("SET", f"{self.prefix}:{n % self.keys}", f"{n}{self.value}")
+                             for n in batch])
             for _ in batch:
-                self.count(face.reply())
+                self.count(connection.reply())
             sent = batch.stop
-        face.close()
+        connection.close()
 
     def count(self, reply):
         self.done += 1
@@ -219,12 +219,12 @@ class Writer(threading.Thread):
             self.reasons[reason] = self.reasons.get(reason, 0) + 1
 
     def finish(self):
-        self.over.set()
+        self.stopped.set()
         self.join()
 
 
 def write(cluster, nodes, rate, keys, prefix="k"):
-    """Started writers, one a node, which share the rate and have keys of their own."""
+    """Starts and returns one writer per node. The writers split the rate and use disjoint keys."""
     writers = [
         Writer(cluster.resp[node], rate / len(nodes), keys // len(nodes), f"{prefix}{node}")
         for node in nodes]
@@ -243,15 +243,15 @@ def finish(writers):
 
 
 def total(metrics, name):
-    """The sum over some nodes' metrics."""
+    """Sums one metric over several nodes."""
     return sum(each.get(name, 0) for each in metrics)
 
 
-def share(part, whole):
-    return f"{100 * part / max(1, whole):.3f} %"
+def percentage(part, count):
+    return f"{100 * part / max(1, count):.3f} %"
 
 
-# Rows: each gives (what was done, [(what, measured, goal, kept)]).
+# Each scenario returns (description, [(label, measured value, target, target met)]).
 
 
 def outage(options, kill=False):
@@ -276,9 +276,9 @@ def outage(options, kill=False):
             cluster.start(2)
         else:
             cluster.signal(2, signal.SIGCONT)
-        # Writes go on at the same rate meanwhile.
-        until("hints are drained", 600,
-              lambda: all(cluster.metric(node, "hints") == 0 for node in (0, 1)), 0.1)
+        # Writes continue at the same rate during hint replay.
+        wait_until("hints are drained", 600,
+                   lambda: all(cluster.metric(node, "hints") == 0 for node in (0, 1)), 0.1)
         drained = time.monotonic() - start
         replayed += total(
             [cluster.metrics(node) for node in (0, 1)],
@@ -286,20 +286,20 @@ def outage(options, kill=False):
         finish(writers)
         cluster.sync()
         synced = time.monotonic() - start
-        stale = differing(cluster, [(0, 20_000), (1, 20_000)])
+        stale = count_mismatches(cluster, [(0, 20_000), (1, 20_000)])
     scale = 300 / seconds
-    how = "killed and started anew" if kill else "stopped"
+    how = "killed and restarted" if kill else "paused and resumed"
     return (
         f"n3 {how} after {seconds} s under {rate:,} writes/s of 100 bytes"
         + ("" if options.long else
            f": as many writes as in 5 min at {rate / scale:,.0f}/s ({scale:.0f}× the rate)"),
-        [(f"{hints:,.0f} hints drained ({replayed:,.0f} handed over since its return)",
+        [(f"{hints:,.0f} hints drained ({replayed:,.0f} replayed since n3 returned)",
           f"{drained:.1f} s", "< 120 s", drained < 120),
-         (f"await-sync ended ({dropped:,.0f} more had found no room)", f"{synced:.1f} s", "",
+         (f"await-sync finished ({dropped:,.0f} hints had been dropped)", f"{synced:.1f} s", "",
           True),
-         ("of 40,000 keys n3 reads otherwise than n1", f"{stale}", "0", stale == 0),
-         (f"writes failed while it was away, of {during:,}", share(failed, during), "< 0.1 %",
-          failed < during / 1000)])
+         ("keys that differ between n3 and n1, of 40,000", f"{stale}", "0", stale == 0),
+         (f"writes failed during the outage, of {during:,}", percentage(failed, during),
+          "< 0.1 %", failed < during / 1000)])
 
 
 def crash(options):
@@ -323,81 +323,82 @@ def loss(options):
         cluster.sync()
         synced = time.monotonic() - start
     return (
-        f"each node loses 10 % of the datagrams and frames that it sends, {seconds} s",
-        [(f"QUORUM writes failed, of {done:,} ({lost:,.0f} packets lost)", share(failed, done),
-          "< 0.5 %", failed < done / 200),
-         ("members given up meanwhile", f"{died}", "", True),
-         ("await-sync after the healing", f"{synced:.1f} s", "", True)])
+        f"each node drops 10 % of its outgoing datagrams and frames, {seconds} s",
+        [(f"QUORUM writes failed, of {done:,} ({lost:,.0f} packets lost)",
+          percentage(failed, done), "< 0.5 %", failed < done / 200),
+         ("members declared dead", f"{died}", "", True),
+         ("await-sync after packet loss ends", f"{synced:.1f} s", "", True)])
 
 
 def divergence(options):
     count = 10_000
-    words = ["--hints-memory", "0", "--hints-memory-per-node", "0"]
-    with Cluster(*words) as cluster:
+    args = ["--hints-memory", "0", "--hints-memory-per-node", "0"]
+    with Cluster(*args) as cluster:
         cluster.sync()
         cluster.chaos(2, "partition")
-        until("n3 is given up", 60, lambda: all(cluster.alive(node) == 2 for node in (0, 1)))
+        wait_until("n3 is declared dead", 60,
+                   lambda: all(cluster.alive(node) == 2 for node in (0, 1)))
         writers = write(cluster, [0, 1], 5000, count)
-        until("keys are written", 60, lambda: sum(each.done for each in writers) >= count)
+        wait_until("keys are written", 60, lambda: sum(each.done for each in writers) >= count)
         finish(writers)
         missed = cluster.metric(0, "keys") - cluster.metric(2, "keys")
         cluster.chaos(2, "heal")
         start = time.monotonic()
-        until("all see one another", 60,
-              lambda: all(cluster.alive(node) == 3 for node in range(3)))
+        wait_until("membership converges", 60,
+                   lambda: all(cluster.alive(node) == 3 for node in range(3)))
         seen = time.monotonic() - start
-        until("all hold the same number of keys", 120,
-              lambda: len({cluster.metric(node, "keys") for node in range(3)}) == 1)
+        wait_until("all nodes hold the same number of keys", 120,
+                   lambda: len({cluster.metric(node, "keys") for node in range(3)}) == 1)
         equal = time.monotonic() - start
-        stale = differing(cluster, [(0, count // 2), (1, count // 2)])
+        stale = count_mismatches(cluster, [(0, count // 2), (1, count // 2)])
         repaired = sum(
             cluster.metrics(node).get('repairs_total{cause="anti-entropy"}', 0)
             for node in range(3))
     return (
-        f"n3 cut off while {count:,} keys are written, no memory for hints",
-        [("all see one another after the healing", f"{seen:.1f} s", "", True),
-         (f"all owners equal ({missed:,.0f} keys missed, {repaired:,.0f} records repaired)",
+        f"n3 partitioned while {count:,} keys are written, hints disabled",
+        [("membership converged after the partition healed", f"{seen:.1f} s", "", True),
+         (f"replicas in sync ({missed:,.0f} keys missed, {repaired:,.0f} records repaired)",
           f"{equal:.1f} s, {equal - seen:.1f} s later", f"< {INTERVAL:.0f} s later",
           equal - seen < INTERVAL),
-         ("keys that n3 reads otherwise than n1", f"{stale}", "0", stale == 0)])
+         ("keys that differ between n3 and n1", f"{stale}", "0", stale == 0)])
 
 
-def differing(cluster, groups):
-    """Keys whose copy on n3 is not that on n1: both are asked for what they hold themselves."""
+def count_mismatches(cluster, groups):
+    """Counts the keys whose values differ between n1 and n3, reading each local replica at ONE."""
     keys = [f"k{node}:{number}" for node, count in groups for number in range(count)]
-    answers = []
+    replies = []
     for node in (0, 2):
-        face = Face(cluster.resp[node], "ONE")
+        connection = RESPConnection(cluster.resp[node], "ONE")
         found = []
         for first in range(0, len(keys), 500):
             batch = keys[first:first + 500]
-            face.send([("GET", key) for key in batch])
-            found += [face.reply() for _ in batch]
-        face.close()
-        answers.append(found)
-    return sum(one != other for one, other in zip(*answers))
+            connection.send([("GET", key) for key in batch])
+            found += [connection.reply() for _ in batch]
+        connection.close()
+        replies.append(found)
+    return sum(one != other for one, other in zip(*replies))
 
 
-# What must not move while nothing happens. Comparing goes on and finds nothing.
-QUIET = re.compile(
+# Metrics that must not change on an idle cluster, where anti-entropy runs but finds no differences.
+IDLE_METRICS = re.compile(
     r"topology_epoch|repairs_total|repair_exchanges|repair_differences|read_repairs|hints|restamps"
     r"|recovering|sync_sent|write_failures|read_failures|outbox_dropped|fenced_|purged"
     r"|versions_reused|invalid_frames|clock_refused|members\{|chaos_")
 
 
-def quiet_counters(cluster):
+def idle_counters(cluster):
     return {
         f"n{node + 1} {name}": value for node in range(3)
-        for name, value in cluster.metrics(node).items() if QUIET.match(name)}
+        for name, value in cluster.metrics(node).items() if IDLE_METRICS.match(name)}
 
 
 def incarnations(cluster):
-    shown = cluster.tool(0, "members", "--json").stdout
+    shown = cluster.cli(0, "members", "--json").stdout
     return re.findall(r'"name":"(\w+)".*?"incarnation":(\d+),"bootEpoch":(\d+)', shown)
 
 
 def memory(cluster, samples=5):
-    """Resident bytes of each node, the middle one of some samples."""
+    """Returns each node's resident memory in bytes, as the median of several samples."""
     taken = []
     for _ in range(samples):
         taken.append([cluster.memory(node) for node in range(3)])
@@ -413,31 +414,31 @@ def growth(before, after):
 
 
 def idle(options):
-    seconds, settling = (options.minutes * 60, 60) if options.long else (60, 20)
-    # A pace of probes that forgives a machine with other things to do.
+    seconds, warm_up = (options.minutes * 60, 60) if options.long else (60, 20)
+    # The lan preset's longer probe timeouts tolerate a busy machine.
     with Cluster(preset="lan") as cluster:
         writers = write(cluster, [0], 10_000, 20_000)
-        until("keys are written", 60, lambda: writers[0].done >= 20_000)
+        wait_until("keys are written", 60, lambda: writers[0].done >= 20_000)
         finish(writers)
         cluster.sync()
-        time.sleep(settling)
-        before, names, held = quiet_counters(cluster), incarnations(cluster), memory(cluster)
+        time.sleep(warm_up)
+        before, names, held = idle_counters(cluster), incarnations(cluster), memory(cluster)
         time.sleep(seconds)
-        after, grown = quiet_counters(cluster), memory(cluster)
-        moved = sorted(name for name in before.keys() | after.keys()
-                       if before.get(name) != after.get(name))
+        after, grown = idle_counters(cluster), memory(cluster)
+        changed = sorted(name for name in before.keys() | after.keys()
+                         if before.get(name) != after.get(name))
         stable = incarnations(cluster) == names and len(names) == 3
-        events = sum(cluster.log(node).count(word) for node in range(3)
-                     for word in ("member-suspected", "member-died"))
+        events = sum(cluster.log(node).count(event) for node in range(3)
+                     for event in ("member-suspected", "member-died"))
     worst, shown = growth(held, grown)
     return (
-        f"20,000 keys and nothing to do, {seconds} s",
-        [(f"of {len(before)} counters of epochs, repair, hints and failures, moved",
-          ", ".join(moved) or "none", "none", not moved),
-         ("incarnations and boot epochs", "as before" if stable else "changed", "as before",
+        f"20,000 keys, no requests, {seconds} s",
+        [(f"epoch, repair, hint and failure counters changed, of {len(before)}",
+          ", ".join(changed) or "none", "none", not changed),
+         ("incarnations and boot epochs", "unchanged" if stable else "changed", "unchanged",
           stable),
-         ("members suspected or given up since the start", f"{events}", "0", events == 0),
-         ("memory, the node that grew most", shown, "within 5 %", worst < 0.05)])
+         ("members suspected or declared dead since startup", f"{events}", "0", events == 0),
+         ("largest memory growth of any node", shown, "within 5 %", worst < 0.05)])
 
 
 def loaded(options):
@@ -447,7 +448,7 @@ def loaded(options):
         writers = write(cluster, [0, 1], rate, 20_000)
 
         def cycle():
-            """Faults of about 20 seconds: loss, a cut, a pause, and some peace."""
+            """Runs a 20 s fault cycle: packet loss, a partition, a pause, then no faults."""
             for node in range(3):
                 cluster.chaos(node, "set", "--drop", "10%", "--delay", "2ms", "--jitter", "1ms",
                               "--duplicate", "1%", "--for", "5s")
@@ -459,31 +460,31 @@ def loaded(options):
             cluster.signal(2, signal.SIGCONT)
             time.sleep(5)
 
-        def rest():
+        def synced_memory():
             cluster.sync()
             time.sleep(3)
             return memory(cluster)
 
         for _ in range(3 if options.long else 2):
             cycle()
-        before, cycles, start = rest(), 0, time.monotonic()
+        before, cycles, start = synced_memory(), 0, time.monotonic()
         while time.monotonic() - start < seconds:
             cycle()
             cycles += 1
-        after = rest()
+        after = synced_memory()
         done, failed = finish(writers)
         cluster.sync()
         left = sum(cluster.metric(node, name) for node in range(3) for name in
                    ("hints", "pending_writes", "pending_reads", "chaos_held_bytes"))
-        stale = differing(cluster, [(0, 10_000), (1, 10_000)])
+        stale = count_mismatches(cluster, [(0, 10_000), (1, 10_000)])
     worst, shown = growth(before, after)
     return (
-        f"{rate:,} writes/s of 20,000 keys; {cycles} times 10 % loss with delays, one node deaf"
-        f" for 4 s, one node stopped for 3 s; {time.monotonic() - start:.0f} s",
-        [("memory, the node that grew most", shown, "within 5 %", worst < 0.05),
-         (f"writes failed, of {done:,}", share(failed, done), "", True),
-         ("left waiting at the end", f"{left:.0f}", "0", left == 0),
-         ("keys that n3 reads otherwise than n1", f"{stale}", "0", stale == 0)])
+        f"{rate:,} writes/s of 20,000 keys; {cycles} cycles of 10 % loss with delays, a 4 s"
+        f" inbound partition and a 3 s pause of one node; {time.monotonic() - start:.0f} s",
+        [("largest memory growth of any node", shown, "within 5 %", worst < 0.05),
+         (f"writes failed, of {done:,}", percentage(failed, done), "", True),
+         ("hints, requests and delayed bytes pending at the end", f"{left:.0f}", "0", left == 0),
+         ("keys that differ between n3 and n1", f"{stale}", "0", stale == 0)])
 
 
 ROWS = {row.__name__: row for row in (outage, crash, loss, divergence, idle, loaded)}
@@ -493,25 +494,25 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rows", nargs="*", metavar="ROW", help="long, " + ", ".join(ROWS))
-    parser.add_argument("--minutes", type=int, default=30, help="length of a long soak")
+    parser.add_argument("--minutes", type=int, default=30, help="duration of a long soak test")
     options = parser.parse_args()
     options.long = "long" in options.rows
     options.rows = [row for row in options.rows if row != "long"]
     unknown = [row for row in options.rows if row not in ROWS]
     if unknown:
-        parser.error(f"no row {unknown[0]}; there are {', '.join(ROWS)}")
+        parser.error(f"unknown row {unknown[0]}; choose from {', '.join(ROWS)}")
     if not os.access(BINARY, os.X_OK):
         raise SystemExit(f"no executable at {BINARY}: run 'make release' or set GREPVINE_BINARY")
     print(time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "·", os.cpu_count(), "cores ·",
-          "three processes on loopback, three owners, QUORUM")
+          "three processes on loopback, three replicas, QUORUM")
     missed = 0
     for name in options.rows or ROWS:
         what, results = ROWS[name](options)
         print(f"\n{name}: {what}")
-        for claim, measured, goal, kept in results:
-            verdict = "" if not goal else "ok" if kept else "MISSED"
-            missed += not kept
-            print(f"  {claim:<62}  {measured:<28}  {goal:<12}  {verdict}".rstrip())
+        for label, measured, goal, met in results:
+            verdict = "" if not goal else "ok" if met else "MISSED"
+            missed += not met
+            print(f"  {label:<62}  {measured:<28}  {goal:<12}  {verdict}".rstrip())
         sys.stdout.flush()
     return 1 if missed else 0
 
