@@ -1,6 +1,7 @@
 package import GrepvineDistCore
+import GrepvineTransport
 
-/// A log event as one line without its line feed. Pure: the time comes from the caller.
+/// Formats a log event as one line, without the line feed. The caller supplies the time.
 package enum LogLine {
     /// `2026-01-02T03:04:05.678Z info  n1 member-joined member=n2 partitions=341`
     package static func text(_ event: LogEvent, node: String, at time: WallTime) -> [UInt8] {
@@ -21,60 +22,49 @@ package enum LogLine {
         return line
     }
 
-    /// One JSON object. Fields from the first that would pass `limit` bytes on are left out, and
-    /// `"truncated":true` says so.
+    /// Formats the event as a JSON object. The first field that would exceed `limit` bytes and all
+    /// later ones are replaced by `"truncated":true`.
     package static func json(
         _ event: LogEvent, node: String, at time: WallTime, limit: Int = .max
     ) -> [UInt8] {
-        let ending = Array(",\"truncated\":true}".utf8)
-        var line = Array("{\"time\":\"\(time.rfc3339)\",\"level\":\"\(event.level.name)\"".utf8)
-        line += ",\"node\":".utf8
-        appendQuoted(node, to: &line)
-        line += ",\"event\":".utf8
-        appendQuoted(event.name, to: &line)
-        for field in event.fields {
-            var member = Array(",".utf8)
-            appendQuoted(field.name, to: &member)
-            member.append(UInt8(ascii: ":"))
-            appendJSON(field.value, to: &member)
-            if member.count > limit - line.count - ending.count { return line + ending }
-            line += member
+        let fieldLimit = limit - truncationLength
+        var line: [UInt8] = []
+        JSONWriter.append(to: &line) { json in
+            json.object { json in
+                json.member("time", time.rfc3339)
+                json.member("level", event.level.name)
+                json.member("node", node)
+                json.member("event", event.name)
+                for field in event.fields {
+                    let fits = json.write(within: fieldLimit) {
+                        write(field.name, field.value, to: &$0)
+                    }
+                    guard fits else { return json.member("truncated", true) }
+                }
+            }
         }
-        line.append(UInt8(ascii: "}"))
         return line
     }
 
-    /// As it is when it is one plain word, quoted otherwise.
+    /// The bytes reserved for the end of a truncated line.
+    private static let truncationLength = #","truncated":true}"#.utf8.count
+
+    /// Appends `text`, quoted unless it is a single plain word.
     private static func appendWord(_ text: String, to line: inout [UInt8]) {
         let isPlain =
             !text.isEmpty
             && text.utf8.allSatisfy {
                 $0 > .space && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "=") && $0 != 0x7f
             }
-        if isPlain { line += text.utf8 } else { appendQuoted(text, to: &line) }
+        line += (isPlain ? text : JSONWriter.quoted(text)).utf8
     }
 
-    private static func appendJSON(_ value: LogValue, to line: inout [UInt8]) {
+    private static func write(_ name: String, _ value: LogValue, to json: inout JSONWriter) {
         if case .text(let text) = value {
-            appendQuoted(text, to: &line)
+            json.member(name, text)
         } else {
-            line += value.plain.utf8
+            json.member(name, literal: value.plain)
         }
-    }
-
-    private static func appendQuoted(_ text: String, to line: inout [UInt8]) {
-        line.append(UInt8(ascii: "\""))
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): line += [UInt8(ascii: "\\"), byte]
-            case UInt8(ascii: "\n"): line += "\\n".utf8
-            case 0..<0x20, 0x7f:
-                let digits = String(byte, radix: 16)
-                line += "\\u00\(digits.utf8.count < 2 ? "0" : "")\(digits)".utf8
-            default: line.append(byte)
-            }
-        }
-        line.append(UInt8(ascii: "\""))
     }
 }
 

@@ -6,11 +6,7 @@ import Testing
 @Suite("JSON")
 struct JSONTests {
     private static func decode(_ text: some Collection<UInt8>) throws(JSONError) -> JSONValue {
-        let bytes = Array(text)
-        let result = bytes.withUnsafeBytes { raw in
-            Result { () throws(JSONError) in try JSONValue(decoding: raw) }
-        }
-        return try result.get()
+        try JSONValue(decoding: text)
     }
 
     @Test(
@@ -62,7 +58,7 @@ struct JSONTests {
         #expect(throws: JSONError(reason: "the string is not UTF-8", offset: 3)) {
             try Self.decode([0x22, 0xff, 0x22])
         }
-        let depth = JSONParser.deepest
+        let depth = JSONValue.maxDepth
         func nested(_ count: Int) -> String {
             String(repeating: "[", count: count) + String(repeating: "]", count: count)
         }
@@ -81,7 +77,7 @@ struct JSONTests {
                 Unicode.Scalar(UInt32(truncatingIfNeeded: generator.next() % 0x300))
             }
             let text = String(String.UnicodeScalarView(scalars))
-            let read = try Self.decode(JSONText.quoted(text).utf8)
+            let read = try Self.decode(JSONWriter.quoted(text).utf8)
             guard case .text(let same) = read, Array(same.utf8) == Array(text.utf8) else {
                 Issue.record("\(scalars)")
                 return

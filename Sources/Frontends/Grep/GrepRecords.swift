@@ -1,7 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Hits as lines of JSON, one by one. What is not UTF-8 is given in base64, as ripgrep does it.
+/// Encodes grep hits as JSON Lines, one record at a time. Keys and lines that are not valid UTF-8
+/// are written in Base64, as in ripgrep.
 struct GrepRecords {
     private let output: GrepQuery.Output
     private var hits: [DocumentHit] = []
@@ -11,12 +12,12 @@ struct GrepRecords {
     private var elapsed = Duration.zero
     private var documents = 0
     private var matchingLines = 0
-    /// The summary was written.
+    /// True once the summary has been written.
     private(set) var isOver = false
 
     init(_ output: GrepQuery.Output) { self.output = output }
 
-    /// The next batch, once there is nothing more of the one before.
+    /// Starts the next batch. The previous batch must have been written completely.
     mutating func take(_ batch: GrepBatch, elapsed: Duration) {
         (hits, nextHit, nextLine) = (batch.hits, 0, 0)
         (summary, self.elapsed) = (batch.summary, elapsed)
@@ -24,89 +25,89 @@ struct GrepRecords {
         matchingLines += hits.reduce(0) { $0 + $1.matchingLines }
     }
 
-    /// No batch follows the one that is here.
+    /// True if the current batch is the last one.
     var hasSummary: Bool { summary != nil }
 
     var hasMore: Bool { nextHit < hits.count || (summary != nil && !isOver) }
 
-    /// False when there is nothing more for now.
+    /// Appends at most one record. Returns false if the current batch is exhausted.
     mutating func appendNext(to bytes: inout [UInt8]) -> Bool {
         guard nextHit < hits.count else { return appendSummary(to: &bytes) }
         let hit = hits[nextHit]
         switch output {
         case .lines: return appendLine(of: hit, to: &bytes)
         case .counts, .matchCounts:
-            begin("count", hit.key, &bytes)
-            bytes += ",\"lines\":\(hit.matchingLines)}\n".utf8
+            JSONWriter.appendLine(to: &bytes) { json in
+                Self.begin("count", hit.key, &json)
+                json.member("lines", hit.matchingLines)
+            }
         case .keys, .keysWithoutMatch:
-            begin("document", hit.key, &bytes)
-            bytes += "}\n".utf8
+            JSONWriter.appendLine(to: &bytes) { Self.begin("document", hit.key, &$0) }
         }
         nextHit += 1
         return true
     }
 
-    /// The hit may hold nothing more: then nothing is appended, and the next one follows.
+    /// Appends the next line of `hit`, or moves to the next hit if no line is left.
     private mutating func appendLine(of hit: DocumentHit, to bytes: inout [UInt8]) -> Bool {
         guard nextLine < hit.lines.count else {
             (nextHit, nextLine) = (nextHit + 1, 0)
             return true
         }
         let line = hit.lines[nextLine]
-        begin(line.isMatch ? "match" : "context", hit.key, &bytes)
-        bytes += ",\"line\":\(line.number),\"offset\":\(line.offset),".utf8
-        Self.append(line.text, as: "text", orElse: "bytes", to: &bytes)
-        bytes += ",\"matches\":[".utf8
-        for (index, match) in line.matches.enumerated() {
-            bytes += "\(index > 0 ? "," : "")[\(match.lowerBound),\(match.upperBound)]".utf8
+        JSONWriter.appendLine(to: &bytes) { json in
+            Self.begin(line.isMatch ? "match" : "context", hit.key, &json)
+            json.member("line", line.number)
+            json.member("offset", line.offset)
+            json.member("text", orBase64: "bytes", line.text)
+            json.array("matches") { json in
+                for match in line.matches {
+                    json.array { json in
+                        json.value(match.lowerBound)
+                        json.value(match.upperBound)
+                    }
+                }
+            }
         }
-        bytes += "]}\n".utf8
         nextLine += 1
         return true
     }
 
-    private func begin(_ type: String, _ key: Key, _ bytes: inout [UInt8]) {
-        bytes += "{\"type\":\"\(type)\",".utf8
-        Self.append(key.bytes, as: "key", orElse: "key_bytes", to: &bytes)
+    private static func begin(_ type: String, _ key: Key, _ json: inout JSONWriter) {
+        json.member("type", type)
+        json.member("key", orBase64: "key_bytes", key.bytes)
     }
 
     private mutating func appendSummary(to bytes: inout [UInt8]) -> Bool {
         guard let summary, !isOver else { return false }
         isOver = true
-        let missing = summary.missing.map { "\($0.number)" }.joined(separator: ",")
-        bytes += "{\"type\":\"summary\",\"complete\":\(summary.isComplete)".utf8
-        let reasons = summary.reasonNames.map { "\"\($0)\"" }.joined(separator: ",")
-        bytes += ",\"missing\":[\(missing)],\"reasons\":[\(reasons)]".utf8
-        bytes += ",\"deadline_passed\":\(summary.deadlinePassed)".utf8
-        let cursor = summary.cursor.map { "\"\($0)\"" } ?? "null"
-        bytes += ",\"limit_reached\":\(summary.limitReached),\"cursor\":\(cursor)".utf8
-        bytes += ",\"documents\":\(documents)".utf8
-        bytes += ",\"lines\":\(matchingLines)".utf8
-        bytes += ",\"documents_searched\":\(summary.documentsSearched)".utf8
-        bytes += ",\"bytes_searched\":\(summary.bytesSearched)".utf8
-        bytes += ",\"elapsed_ms\":\(elapsed.wholeMilliseconds)}\n".utf8
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", "summary")
+            json.member("complete", summary.isComplete)
+            json.array("missing") { json in
+                for partition in summary.missing { json.value(Int(partition.number)) }
+            }
+            json.member("reasons", summary.reasonNames)
+            json.member("deadline_passed", summary.deadlinePassed)
+            json.member("limit_reached", summary.limitReached)
+            json.member("cursor", summary.cursor.map { "\($0)" })
+            json.member("documents", documents)
+            json.member("lines", matchingLines)
+            json.member("documents_searched", summary.documentsSearched)
+            json.member("bytes_searched", summary.bytesSearched)
+            json.member("elapsed_ms", elapsed.wholeMilliseconds)
+        }
         return true
     }
 
-    /// The last line of an answer that broke off: no summary follows.
+    /// The last record of a response that failed midway. It replaces the summary.
     static func failure(_ failure: Failure) -> [UInt8] {
-        var bytes = Array("{\"type\":\"error\",\"code\":".utf8)
-        JSONText.append(Array(failure.code.rawValue.utf8), to: &bytes)
-        bytes += ",\"detail\":".utf8
-        JSONText.append(Array(failure.message.utf8), to: &bytes)
-        return bytes + Array("}\n".utf8)
-    }
-
-    private static func append(
-        _ data: [UInt8], as name: String, orElse bytesName: String, to bytes: inout [UInt8]
-    ) {
-        if String(validating: data, as: UTF8.self) != nil {
-            bytes += "\"\(name)\":".utf8
-            JSONText.append(data, to: &bytes)
-        } else {
-            bytes += "\"\(bytesName)\":\"".utf8
-            Base64.append(data, to: &bytes)
-            bytes.append(UInt8(ascii: "\""))
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", "error")
+            json.member("code", failure.code.rawValue)
+            json.member("detail", failure.message)
         }
+        return bytes
     }
 }

@@ -55,13 +55,15 @@ struct HTTPProblem: Error, Equatable {
 
     /// The document, ended with a line feed.
     var document: [UInt8] {
-        var bytes = Array("{\"type\":\"about:blank\",\"title\":".utf8)
-        JSONText.append(Array(HTTPStatus.phrase(status).utf8), to: &bytes)
-        bytes += ",\"status\":\(status),\"code\":".utf8
-        JSONText.append(Array(code.utf8), to: &bytes)
-        bytes += ",\"detail\":".utf8
-        JSONText.append(Array(detail.utf8), to: &bytes)
-        return bytes + Array("}\n".utf8)
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", "about:blank")
+            json.member("title", HTTPStatus.phrase(status))
+            json.member("status", status)
+            json.member("code", code)
+            json.member("detail", detail)
+        }
+        return bytes
     }
 
     func append(to output: inout IOBuffer, keepsAlive: Bool, isHead: Bool = false) {

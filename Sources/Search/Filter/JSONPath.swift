@@ -60,8 +60,8 @@ package struct JSONPath: Hashable, Sendable {
 
     /// False for what is not one JSON text as well.
     package func matches(_ document: RawSpan) -> Bool {
-        var reader = JSONReader(unsafe document.withUnsafeBytes { unsafe Array($0) }, self)
-        return reader.read() && reader.isFound
+        var matcher = JSONPathMatcher(unsafe document.withUnsafeBytes { unsafe Array($0) }, self)
+        return matcher.matches()
     }
 
     /// The steps open below a value, for its member or element.

@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// One header field; the name is in lower case.
 package struct HTTPHeader: Hashable, Sendable {
     package let name: String

@@ -1,4 +1,4 @@
-/// One JSON text (RFC 8259) as a value.
+/// A decoded JSON text (RFC 8259).
 package enum JSONValue: Hashable, Sendable {
     package struct Member: Hashable, Sendable {
         package let name: String
@@ -15,17 +15,10 @@ package enum JSONValue: Hashable, Sendable {
     case number(Double)
     case text(String)
     case array([JSONValue])
-    /// In the order of the text; no name comes twice.
+    /// Members are in document order and have unique names.
     case object([Member])
 
-    /// Strict and total: any bytes give a value or an error, and nesting has a bound. Text must
-    /// be UTF-8. A name that comes twice is refused, because readers differ in which one they take.
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(JSONError) {
-        var parser = JSONParser(bytes: Array(bytes))
-        self = try parser.parse()
-    }
-
-    /// What kind of value it is, for messages.
+    /// The type of the value, for error messages.
     package var kind: String {
         switch self {
         case .null: "null"

@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Splits an inline command as Redis does: words between spaces, "double quotes" with escapes and
 /// 'single quotes' with \' alone. Quotes are undone in place, which only ever shortens.
 struct RESPInlineWords {

@@ -32,7 +32,7 @@ extension Command {
         query.output = .keysWithoutMatch
         query.limit = 1
         for try await case .hit(let hit) in client.grep(query) {
-            let key = JSONText.quoted(hit.key.description)
+            let key = JSONWriter.quoted(hit.key.description)
             throw Stop(
                 "the cluster is not empty: it has \(key), for one; nothing was written. --overwrite"
                     + " lets keys of the backup take the place of those that are there")

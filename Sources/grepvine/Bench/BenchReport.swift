@@ -1,3 +1,5 @@
+import GrepvineTransport
+
 /// One line of a measurement: what was asked for and the median of its rounds.
 struct BenchResult: Sendable {
     var operation: BenchOperation
@@ -64,27 +66,25 @@ enum BenchReport {
         ]
     }
 
-    /// The members of a result's JSON object, without its braces.
-    static func members(_ result: BenchResult) -> String {
+    /// Writes the members that the JSON objects of all benchmarks share.
+    static func writeMembers(of result: BenchResult, to json: inout JSONWriter) {
         let round = result.round
-        var members = [
-            "\"test\":\"\(result.operation.rawValue)\"", "\"operations\":\(round.operations)",
-            "\"operationsPerSecond\":\(round.operationsPerSecond)",
-            "\"slowestRound\":\(result.slowest)", "\"fastestRound\":\(result.fastest)",
-        ]
+        json.member("test", result.operation.rawValue)
+        json.member("operations", round.operations)
+        json.member("operationsPerSecond", round.operationsPerSecond)
+        json.member("slowestRound", result.slowest)
+        json.member("fastestRound", result.fastest)
         for (name, share) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
-            members.append("\"\(name)Nanoseconds\":\(round.latencies.quantile(share))")
+            json.member("\(name)Nanoseconds", round.latencies.quantile(share))
         }
-        members.append("\"maximumNanoseconds\":\(round.latencies.maximum)")
+        json.member("maximumNanoseconds", round.latencies.maximum)
         if let time = result.serverTimePerOperation {
-            members.append("\"serverNanosecondsPerOperation\":\(time)")
+            json.member("serverNanosecondsPerOperation", time)
         }
-        if round.clientTime > 0 { members.append("\"clientLoad\":\(result.clientLoad)") }
-        members += [
-            "\"misses\":\(round.misses)", "\"errors\":\(round.errors)",
-            "\"wrong\":\(round.wrong)",
-        ]
-        return members.joined(separator: ",")
+        if round.clientTime > 0 { json.member("clientLoad", result.clientLoad) }
+        json.member("misses", round.misses)
+        json.member("errors", round.errors)
+        json.member("wrong", round.wrong)
     }
 
     /// One decimal below a hundred, none above.

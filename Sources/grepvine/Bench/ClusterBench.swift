@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineTransport
 
 /// Measures a cluster through the client: everything to one node, or each key to its owner.
 /// The modes take turns, round by round, so that whatever else the machine does hits both.
@@ -204,9 +205,11 @@ enum ClusterReport {
     }
 
     static func json(_ results: [ClusterResult]) -> String {
-        let lines = results.map {
-            "  {\"mode\":\"\($0.mode.rawValue)\"," + BenchReport.members($0.result) + "}"
-        }
-        return "[\n" + lines.joined(separator: ",\n") + "\n]\n"
+        JSONWriter.text(layout: .itemPerLine) { json in
+            json.objects(of: results) { json, row in
+                json.member("mode", row.mode.rawValue)
+                BenchReport.writeMembers(of: row.result, to: &json)
+            }
+        } + "\n"
     }
 }

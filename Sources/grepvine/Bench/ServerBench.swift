@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 
 /// Measures servers over the Redis protocol. They take turns, round by round.
 struct ServerBench {
@@ -140,10 +141,12 @@ private struct ServerResult {
     }
 
     static func json(_ groups: [[ServerResult]]) -> String {
-        let lines = groups.joined().map {
-            "  {\"server\":\"\($0.address)\",\"pipeline\":\($0.result.pipeline),"
-                + BenchReport.members($0.result) + "}"
-        }
-        return "[\n" + lines.joined(separator: ",\n") + "\n]\n"
+        JSONWriter.text(layout: .itemPerLine) { json in
+            json.objects(of: groups.joined()) { json, row in
+                json.member("server", "\(row.address)")
+                json.member("pipeline", row.result.pipeline)
+                BenchReport.writeMembers(of: row.result, to: &json)
+            }
+        } + "\n"
     }
 }

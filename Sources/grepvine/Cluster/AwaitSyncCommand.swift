@@ -102,14 +102,17 @@ private struct SyncWait {
 
     func print(json: Bool, isDone: Bool) {
         if json {
-            let objects = nodes.map { node in
-                "{\"name\":\(JSONText.quoted(node.name)),\"inSync\":\(node.isInSync),"
-                    + "\"state\":\(JSONText.quoted(state(of: node)))}"
+            let line = JSONWriter.line { json in
+                json.member("inSync", isDone)
+                json.member("milliseconds", elapsed.wholeMilliseconds)
+                json.objects("nodes", of: nodes) { json, node in
+                    json.member("name", node.name)
+                    json.member("inSync", node.isInSync)
+                    json.member("state", state(of: node))
+                }
+                json.member("leftOut", strays ?? [])
             }
-            console.output.write(
-                "{\"inSync\":\(isDone),\"milliseconds\":\(elapsed.wholeMilliseconds),"
-                    + "\"nodes\":[\(objects.joined(separator: ","))],\"leftOut\":["
-                    + (strays ?? []).map { JSONText.quoted($0) }.joined(separator: ",") + "]}\n")
+            console.output.write(line)
         } else if isDone {
             console.output.write(
                 "in sync: everything written before is on all of its owners\n")

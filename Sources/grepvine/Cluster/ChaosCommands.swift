@@ -117,20 +117,25 @@ enum ChaosListing {
 
     static func json(_ report: ChaosReport) -> String {
         let counts = report.counts
-        return "{\"rules\":[\(report.rules.map(json).joined(separator: ","))],"
-            + "\"dropped\":\(counts.dropped),\"delayed\":\(counts.delayed),"
-            + "\"duplicated\":\(counts.duplicated),\"overflowed\":\(counts.overflowed),"
-            + "\"heldBytes\":\(counts.heldBytes)}\n"
+        return JSONWriter.line { json in
+            json.objects("rules", of: report.rules) { write($1, to: &$0) }
+            json.member("dropped", counts.dropped)
+            json.member("delayed", counts.delayed)
+            json.member("duplicated", counts.duplicated)
+            json.member("overflowed", counts.overflowed)
+            json.member("heldBytes", counts.heldBytes)
+        }
     }
 
-    private static func json(_ rule: ChaosRule) -> String {
+    private static func write(_ rule: ChaosRule, to json: inout JSONWriter) {
         let faults = rule.faults
-        return "{\"peer\":\(rule.peer.map { JSONText.quoted($0) } ?? "null"),"
-            + "\"direction\":\"\(rule.directions)\",\"cut\":\(faults.isCut),"
-            + "\"drop\":\"\(faults.drop)\",\"duplicate\":\"\(faults.duplicate)\","
-            + "\"delayMicros\":\(faults.delay.wholeNanoseconds / 1000),"
-            + "\"jitterMicros\":\(faults.jitter.wholeNanoseconds / 1000),"
-            + "\"remainingMilliseconds\":"
-            + (rule.remaining.map { "\($0.wholeMilliseconds)" } ?? "null") + "}"
+        json.member("peer", rule.peer)
+        json.member("direction", "\(rule.directions)")
+        json.member("cut", faults.isCut)
+        json.member("drop", "\(faults.drop)")
+        json.member("duplicate", "\(faults.duplicate)")
+        json.member("delayMicros", faults.delay.wholeNanoseconds / 1000)
+        json.member("jitterMicros", faults.jitter.wholeNanoseconds / 1000)
+        json.member("remainingMilliseconds", rule.remaining?.wholeMilliseconds)
     }
 }

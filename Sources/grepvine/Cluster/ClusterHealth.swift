@@ -53,12 +53,12 @@ struct ClusterHealth: Sendable {
     }
 
     var json: String {
-        "{\"well\":\(isWell),\"problems\":\(Self.list(problems)),\"remarks\":\(Self.list(remarks))"
-            + ",\"members\":[\(nodes.map(\.json).joined(separator: ","))]}"
-    }
-
-    private static func list(_ texts: [String]) -> String {
-        "[" + texts.map { JSONText.quoted($0) }.joined(separator: ",") + "]"
+        JSONWriter.line { json in
+            json.member("well", isWell)
+            json.member("problems", problems)
+            json.member("remarks", remarks)
+            json.objects("members", of: nodes) { $1.write(to: &$0) }
+        }
     }
 }
 
@@ -109,21 +109,20 @@ extension ClusterHealth.Node {
         return repair.oldestClean.map { "\($0.wholeMilliseconds / 1000)s ago" } ?? "not yet"
     }
 
-    fileprivate var json: String {
-        var fields = [
-            "\"name\":\(JSONText.quoted(member.name))", "\"state\":\"\(member.liveness.rawValue)\"",
-            "\"address\":\(JSONText.quoted("\(member.address)"))",
-            "\"problem\":\(problem.map { JSONText.quoted($0) } ?? "null")",
-            "\"recovering\":\(member.recovering)",
-        ]
+    fileprivate func write(to json: inout JSONWriter) {
+        json.member("name", member.name)
+        json.member("state", member.liveness.rawValue)
+        json.member("address", "\(member.address)")
+        json.member("problem", problem)
+        json.member("recovering", member.recovering)
         if let condition {
-            fields.append("\"keys\":\(condition.keys),\"memory\":\(condition.memory)")
-            fields.append("\"room\":\(condition.room.map(String.init) ?? "null")")
+            json.member("keys", condition.keys)
+            json.member("memory", condition.memory)
+            json.member("room", condition.room)
         }
         if let repair {
-            let age = repair.oldestClean.map { "\($0.wholeMilliseconds)" } ?? "null"
-            fields.append("\"hints\":\(repair.hints),\"comparedMilliseconds\":\(age)")
+            json.member("hints", repair.hints)
+            json.member("comparedMilliseconds", repair.oldestClean?.wholeMilliseconds)
         }
-        return "{" + fields.joined(separator: ",") + "}"
     }
 }

@@ -150,13 +150,15 @@ enum ValueSource {
 enum EntryText {
     /// One JSON object and a line feed. A value that is no UTF-8 is in base64.
     static func json(_ entry: Entry, of key: Key) -> [UInt8] {
-        var bytes = Array("{\"key\":".utf8)
-        JSONText.appendData(key.bytes, to: &bytes)
-        bytes += ",\"value\":".utf8
-        JSONText.appendData(entry.value, to: &bytes)
-        let expiry = entry.expiry.map { "\($0.milliseconds)" } ?? "null"
-        bytes += ",\"type\":\"\(entry.contentType.name)\",\"version\":\"\(entry.version)\"".utf8
-        bytes += ",\"expiry\":\(expiry),\"mayBeStale\":\(entry.mayBeStale)}\n".utf8
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("key", data: key.bytes)
+            json.member("value", data: entry.value)
+            json.member("type", entry.contentType.name)
+            json.member("version", "\(entry.version)")
+            json.member("expiry", entry.expiry?.milliseconds)
+            json.member("mayBeStale", entry.mayBeStale)
+        }
         return bytes
     }
 

@@ -113,16 +113,23 @@ enum KeyringListing {
     }
 
     static func json(_ report: KeyringReport) -> String {
-        let nodes = report.nodes.map { node in
-            "{\"name\":\(JSONText.quoted(node.name)),\"id\":\"\(node.id)\","
-                + "\"standing\":\"\(node.standing.rawValue)\","
-                + "\"keyring\":\(node.ring.map(json) ?? "null")}"
+        JSONWriter.line { json in
+            write(report.ring, to: &json)
+            json.objects("nodes", of: report.nodes) { json, node in
+                json.member("name", node.name)
+                json.member("id", "\(node.id)")
+                json.member("standing", node.standing.rawValue)
+                write(node.ring, to: &json)
+            }
         }
-        return "{\"keyring\":\(json(report.ring)),\"nodes\":[\(nodes.joined(separator: ","))]}\n"
     }
 
-    private static func json(_ ring: Keyring) -> String {
-        "{\"version\":\(ring.version.number),\"primary\":\"\(ring.primary)\",\"keys\":["
-            + ring.keys.map { "\"\($0)\"" }.joined(separator: ",") + "]}"
+    private static func write(_ ring: Keyring?, to json: inout JSONWriter) {
+        guard let ring else { return json.null("keyring") }
+        json.object("keyring") { json in
+            json.member("version", ring.version.number)
+            json.member("primary", "\(ring.primary)")
+            json.member("keys", ring.keys.map { "\($0)" })
+        }
     }
 }

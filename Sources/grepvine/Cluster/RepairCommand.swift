@@ -121,18 +121,25 @@ private struct RepairWatch {
     }
 
     private var json: String {
-        let objects = nodes.map { member, report in
-            "{\"name\":\(JSONText.quoted(member.name)),\"partitions\":\(report.partitions),"
-                + "\"differing\":\(report.differing),\"dirty\":\(report.dirty),"
-                + "\"recovering\":\(report.recovering),\"unreachable\":\(report.unreachable),"
-                + "\"cleanMilliseconds\":"
-                + (report.oldestClean.map { "\($0.wholeMilliseconds)" } ?? "null")
-                + ",\"hints\":\(report.hints),\"running\":\(report.running)"
-                + ",\"rounds\":\(report.rounds),"
-                + "\"exchanges\":\(report.exchanges),\"differences\":\(report.differences),"
-                + "\"repaired\":\(report.applied),\"sentBytes\":\(report.sentBytes),"
-                + "\"receivedBytes\":\(report.receivedBytes)}"
+        JSONWriter.text { json in
+            json.objects(of: nodes) { json, node in
+                let (member, report) = node
+                json.member("name", member.name)
+                json.member("partitions", report.partitions)
+                json.member("differing", report.differing)
+                json.member("dirty", report.dirty)
+                json.member("recovering", report.recovering)
+                json.member("unreachable", report.unreachable)
+                json.member("cleanMilliseconds", report.oldestClean?.wholeMilliseconds)
+                json.member("hints", report.hints)
+                json.member("running", report.running)
+                json.member("rounds", report.rounds)
+                json.member("exchanges", report.exchanges)
+                json.member("differences", report.differences)
+                json.member("repaired", report.applied)
+                json.member("sentBytes", report.sentBytes)
+                json.member("receivedBytes", report.receivedBytes)
+            }
         }
-        return "[" + objects.joined(separator: ",") + "]"
     }
 }

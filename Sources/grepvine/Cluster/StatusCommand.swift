@@ -20,7 +20,7 @@ extension Command {
             }
         }
         invocation.console.output.write(
-            invocation.values.toggle("json") ? health.json + "\n" : health.text)
+            invocation.values.toggle("json") ? health.json : health.text)
         return health.isWell ? .success : .negative
     }
 }

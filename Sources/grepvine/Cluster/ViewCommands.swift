@@ -61,26 +61,34 @@ enum MemberListing {
     }
 
     static func json(_ members: [MemberStatus]) -> String {
-        "[" + members.map(json).joined(separator: ",") + "]"
+        JSONWriter.text { json in json.objects(of: members) { write($1, to: &$0) } }
     }
 
-    private static func json(_ member: MemberStatus) -> String {
-        "{\"name\":\(JSONText.quoted(member.name)),\"id\":\"\(member.id)\","
-            + "\"state\":\"\(member.liveness.rawValue)\","
-            + "\"address\":\(JSONText.quoted("\(member.address)")),"
-            + "\"respPort\":\(member.respPort),\"httpPort\":\(member.httpPort),"
-            + "\"zone\":\(JSONText.quoted(member.zone)),\"incarnation\":\(member.incarnation),"
-            + "\"bootEpoch\":\(member.bootEpoch),\"partitions\":\(member.partitions),"
-            + "\"recovering\":\(member.recovering),\"accusers\":\(member.accusers),"
-            + "\"roundTripMicros\":\(micros(member.roundTrip)),"
-            + "\"callMicros\":\(micros(member.callTime)),\"avoided\":\(member.isAvoided),"
-            + "\"clockOffsetMillis\":"
-            + "\(member.clockOffset.map { "\($0.wholeMilliseconds)" } ?? "null"),"
-            + "\"protocols\":[\(member.protocols.lowerBound),\(member.protocols.upperBound)]}"
+    fileprivate static func write(_ member: MemberStatus, to json: inout JSONWriter) {
+        json.member("name", member.name)
+        json.member("id", "\(member.id)")
+        json.member("state", member.liveness.rawValue)
+        json.member("address", "\(member.address)")
+        json.member("respPort", member.respPort)
+        json.member("httpPort", member.httpPort)
+        json.member("zone", member.zone)
+        json.member("incarnation", member.incarnation)
+        json.member("bootEpoch", member.bootEpoch)
+        json.member("partitions", member.partitions)
+        json.member("recovering", member.recovering)
+        json.member("accusers", member.accusers)
+        json.member("roundTripMicros", micros(member.roundTrip))
+        json.member("callMicros", micros(member.callTime))
+        json.member("avoided", member.isAvoided)
+        json.member("clockOffsetMillis", member.clockOffset?.wholeMilliseconds)
+        json.array("protocols") { json in
+            json.value(Int(member.protocols.lowerBound))
+            json.value(Int(member.protocols.upperBound))
+        }
     }
 
-    private static func micros(_ time: Duration?) -> String {
-        time.map { "\($0.wholeNanoseconds / 1000)" } ?? "null"
+    private static func micros(_ time: Duration?) -> Int64? {
+        time.map { $0.wholeNanoseconds / 1000 }
     }
 
     /// Two decimals: `0.35ms`.
@@ -115,13 +123,14 @@ enum ExplanationListing {
     }
 
     static func json(_ explanation: Explanation) -> String {
-        var bytes = Array("{\"key\":".utf8)
-        JSONText.appendData(explanation.key.bytes, to: &bytes)
-        return String(decoding: bytes, as: UTF8.self)
-            + ",\"slot\":\(explanation.slot.number)"
-            + ",\"partition\":\(explanation.partition.number),\"epoch\":\(explanation.epoch)"
-            + ",\"route\":\(JSONText.quoted(explanation.route))"
-            + ",\"owners\":\(MemberListing.json(explanation.owners))}\n"
+        JSONWriter.line { json in
+            json.member("key", data: explanation.key.bytes)
+            json.member("slot", explanation.slot.number)
+            json.member("partition", explanation.partition.number)
+            json.member("epoch", explanation.epoch)
+            json.member("route", explanation.route)
+            json.objects("owners", of: explanation.owners) { MemberListing.write($1, to: &$0) }
+        }
     }
 }
 

@@ -39,10 +39,15 @@ enum SettingListing {
     }
 
     static func json(_ settings: [SettingValue]) -> String {
-        let lines = settings.map { setting in
-            "  \(JSONText.quoted(setting.name)): {\"value\": \(JSONText.quoted(setting.value)), "
-                + "\"origin\": \(JSONText.quoted(setting.origin))}"
-        }
-        return "{\n" + lines.joined(separator: ",\n") + "\n}\n"
+        JSONWriter.text(layout: .itemPerLine) { json in
+            json.object { json in
+                for setting in settings {
+                    json.object(setting.name) { json in
+                        json.member("value", setting.value)
+                        json.member("origin", setting.origin)
+                    }
+                }
+            }
+        } + "\n"
     }
 }

@@ -75,16 +75,23 @@ enum InspectListing {
     /// One object for each file.
     static func json(_ reports: [RecordFileReport]) -> String {
         reports.map { report in
-            let damaged = report.damaged.map {
-                "{\"offset\":\($0.lowerBound),\"bytes\":\($0.count)}"
+            JSONWriter.line { json in
+                json.member("file", report.path)
+                json.member("node", "\(report.owner)")
+                json.member("serial", report.serial)
+                json.member("values", report.values)
+                json.member("deletes", report.deletes)
+                json.member("notes", report.notes)
+                json.member("used", report.used)
+                json.member("bytes", report.size)
+                json.member("latest_ms", report.latest.milliseconds)
+                json.member("torn", report.torn)
+                json.member("missing", report.missing)
+                json.objects("damaged", of: report.damaged) { json, range in
+                    json.member("offset", range.lowerBound)
+                    json.member("bytes", range.count)
+                }
             }
-            return "{\"file\":\(JSONText.quoted(report.path)),\"node\":\"\(report.owner)\","
-                + "\"serial\":\(report.serial),\"values\":\(report.values),"
-                + "\"deletes\":\(report.deletes),\"notes\":\(report.notes),"
-                + "\"used\":\(report.used),\"bytes\":\(report.size),"
-                + "\"latest_ms\":\(report.latest.milliseconds),\"torn\":\(report.torn),"
-                + "\"missing\":\(report.missing),"
-                + "\"damaged\":[\(damaged.joined(separator: ","))]}\n"
         }.joined()
     }
 }

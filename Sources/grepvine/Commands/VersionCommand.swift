@@ -5,7 +5,7 @@ extension Command {
         let number = ToolVersion.number
         invocation.console.output.write(
             invocation.values.toggle("json")
-                ? "{\"version\":\(JSONText.quoted(number))}\n" : "grepvine \(number)\n")
+                ? JSONWriter.line { $0.member("version", number) } : "grepvine \(number)\n")
         return .success
     }
 }

@@ -1,80 +1,110 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// ripgrep's JSON Lines: begin, match, context and end for each document, then a summary.
-/// What ripgrep cannot know is added under names of its own: the version of a document, and how
-/// complete the answer is. Time and bytes per document are not known here and stay 0.
+/// Encodes hits in ripgrep's JSON Lines format: `begin`, `match`, `context` and `end` records for
+/// each document, then a `summary`. Additional members give the version of a document and the
+/// completeness of the result. Time and bytes searched per document are unknown and written as 0.
 struct GrepJSON {
     func begin(_ hit: DocumentHit, to bytes: inout [UInt8]) {
-        bytes += "{\"type\":\"begin\",\"data\":{\"path\":".utf8
-        JSONText.appendData(hit.key.bytes, to: &bytes)
-        if hit.version > .zero { bytes += ",\"version\":\"\(hit.version)\"".utf8 }
-        bytes += "}}\n".utf8
+        Self.appendRecord("begin", hit.key, to: &bytes) { json in
+            if hit.version > .zero { json.member("version", "\(hit.version)") }
+        }
     }
 
-    /// `hit` has the totals of the document, of which `size` bytes were printed.
+    /// `hit` holds the totals of the document, and `size` is the number of bytes printed for it.
     func end(_ hit: DocumentHit, printed size: Int, to bytes: inout [UInt8]) {
-        bytes += "{\"type\":\"end\",\"data\":{\"path\":".utf8
-        JSONText.appendData(hit.key.bytes, to: &bytes)
-        let offset = hit.binaryOffset.map(String.init) ?? "null"
-        bytes += ",\"binary_offset\":\(offset),\"stats\":{\"elapsed\":".utf8
-        bytes += Self.elapsed(.zero, isSorted: false).utf8
-        bytes +=
-            (",\"searches\":1,\"searches_with_match\":1,\"bytes_searched\":0,"
-            + "\"bytes_printed\":\(size),\"matched_lines\":\(hit.matchingLines),"
-            + "\"matches\":\(hit.matches)}}}\n").utf8
+        Self.appendRecord("end", hit.key, to: &bytes) { json in
+            json.member("binary_offset", hit.binaryOffset)
+            json.object("stats") { json in
+                json.object("elapsed") { Self.write(.zero, isSorted: false, to: &$0) }
+                json.member("searches", 1)
+                json.member("searches_with_match", 1)
+                json.member("bytes_searched", 0)
+                json.member("bytes_printed", size)
+                json.member("matched_lines", hit.matchingLines)
+                json.member("matches", hit.matches)
+            }
+        }
     }
 
     func append(
         _ summary: GrepSummary, _ found: GrepStatistics, elapsed: Duration,
         to bytes: inout [UInt8]
     ) {
-        let missing = summary.missing.map { "\($0.number)" }.joined(separator: ",")
-        let time = Self.elapsed(elapsed, isSorted: true)
-        let stats =
-            "{\"bytes_printed\":\(found.printed),\"bytes_searched\":\(summary.bytesSearched)"
-            + ",\"elapsed\":\(time),\"matched_lines\":\(found.matchingLines)"
-            + ",\"matches\":\(found.matches)"
-            + ",\"searches\":\(summary.documentsSearched)"
-            + ",\"searches_with_match\":\(found.documents)}"
-        let cursor = summary.cursor.map { "\"\($0)\"" } ?? "null"
-        bytes += "{\"data\":{\"complete\":\(summary.isComplete),\"cursor\":\(cursor)".utf8
-        bytes += ",\"deadline_passed\":\(summary.deadlinePassed)".utf8
-        bytes += ",\"elapsed_total\":\(time),\"limit_reached\":\(summary.limitReached)".utf8
-        let reasons = summary.reasonNames.map { "\"\($0)\"" }.joined(separator: ",")
-        bytes += ",\"missing_partitions\":[\(missing)],\"reasons\":[\(reasons)]".utf8
-        bytes += ",\"stats\":\(stats)".utf8
-        bytes += "},\"type\":\"summary\"}\n".utf8
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.object("data") { json in
+                json.member("complete", summary.isComplete)
+                json.member("cursor", summary.cursor.map { "\($0)" })
+                json.member("deadline_passed", summary.deadlinePassed)
+                json.object("elapsed_total") { Self.write(elapsed, isSorted: true, to: &$0) }
+                json.member("limit_reached", summary.limitReached)
+                json.array("missing_partitions") { json in
+                    for partition in summary.missing { json.value(Int(partition.number)) }
+                }
+                json.member("reasons", summary.reasonNames)
+                json.object("stats") { json in
+                    json.member("bytes_printed", found.printed)
+                    json.member("bytes_searched", summary.bytesSearched)
+                    json.object("elapsed") { Self.write(elapsed, isSorted: true, to: &$0) }
+                    json.member("matched_lines", found.matchingLines)
+                    json.member("matches", found.matches)
+                    json.member("searches", summary.documentsSearched)
+                    json.member("searches_with_match", found.documents)
+                }
+            }
+            json.member("type", "summary")
+        }
     }
 
     func append(
         _ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]
     ) {
-        bytes += "{\"type\":\"\(line.isMatch ? "match" : "context")\",\"data\":{\"path\":".utf8
-        JSONText.appendData(key.bytes, to: &bytes)
-        bytes += ",\"lines\":".utf8
-        JSONText.appendData(Array(line.bytes), to: &bytes)
-        bytes += ",\"line_number\":\(line.number),\"absolute_offset\":\(line.offset)".utf8
-        bytes += ",\"submatches\":[".utf8
-        for (index, match) in line.matches.enumerated() {
-            bytes += (index > 0 ? ",{\"match\":" : "{\"match\":").utf8
-            JSONText.appendData(Array(line.text[match]), to: &bytes)
-            bytes += ",\"start\":\(match.lowerBound),\"end\":\(match.upperBound)}".utf8
+        Self.appendRecord(line.isMatch ? "match" : "context", key, to: &bytes) { json in
+            json.member("lines", data: Array(line.bytes))
+            json.member("line_number", line.number)
+            json.member("absolute_offset", line.offset)
+            json.array("submatches") { json in
+                for match in line.matches {
+                    json.object { json in
+                        json.member("match", data: Array(line.text[match]))
+                        json.member("start", match.lowerBound)
+                        json.member("end", match.upperBound)
+                    }
+                }
+            }
         }
-        bytes += "]}}\n".utf8
     }
 
-    /// ripgrep sorts the members in its summary and nowhere else.
-    private static func elapsed(_ time: Duration, isSorted: Bool) -> String {
+    /// Appends a record about one document. `members` writes the members of `data` after `path`.
+    private static func appendRecord(
+        _ type: String, _ key: Key, to bytes: inout [UInt8], _ members: (inout JSONWriter) -> Void
+    ) {
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", type)
+            json.object("data") { json in
+                json.member("path", data: key.bytes)
+                members(&json)
+            }
+        }
+    }
+
+    /// Writes the members of a duration. ripgrep sorts members by name only in its summary.
+    private static func write(_ time: Duration, isSorted: Bool, to json: inout JSONWriter) {
         let (whole, rest) = max(0, time.wholeNanoseconds)
             .quotientAndRemainder(dividingBy: 1_000_000_000)
-        let human = "\"human\":\"\(seconds(time))s\""
-        return isSorted
-            ? "{\(human),\"nanos\":\(rest),\"secs\":\(whole)}"
-            : "{\"secs\":\(whole),\"nanos\":\(rest),\(human)}"
+        let human = "\(seconds(time))s"
+        if isSorted {
+            json.member("human", human)
+            json.member("nanos", rest)
+            json.member("secs", whole)
+        } else {
+            json.member("secs", whole)
+            json.member("nanos", rest)
+            json.member("human", human)
+        }
     }
 
-    /// With six digits behind the point.
+    /// Formats `time` in seconds with six decimals.
     static func seconds(_ time: Duration) -> String {
         let micros = max(0, time.wholeNanoseconds) / 1000
         let digits = String(micros % 1_000_000)

@@ -1,3 +1,5 @@
+import GrepvineTransport
+
 /// What became of the files of a load, and what it says in the end.
 struct LoadReport: Sendable {
     private(set) var documents = 0
@@ -78,8 +80,13 @@ struct LoadReport: Sendable {
     }
 
     func json(seconds: Double) -> String {
-        "{\"documents\":\(documents),\"bytes\":\(bytes),\"skipped\":\(skipped.count),"
-            + "\"failed\":\(failures),\"seconds\":\(seconds)}\n"
+        JSONWriter.line { json in
+            json.member("documents", documents)
+            json.member("bytes", bytes)
+            json.member("skipped", skipped.count)
+            json.member("failed", failures)
+            json.member("seconds", seconds)
+        }
     }
 
     func summary(seconds: Double) -> String {

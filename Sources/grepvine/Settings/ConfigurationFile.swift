@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import GrepvineTransport
 
 /// A JSON file of settings: nested objects or dotted keys, comments and trailing commas allowed.
@@ -10,10 +11,7 @@ struct ConfigurationFile {
         self.path = path
         let root: JSONValue
         do throws(JSONError) {
-            let parsed = JSONComments.removed(from: bytes).withUnsafeBytes { bytes in
-                Result { () throws(JSONError) in try JSONValue(decoding: bytes) }
-            }
-            root = try parsed.get()
+            root = try JSONValue(decoding: bytes, options: [.comments, .trailingCommas])
         } catch {
             let line = bytes.prefix(error.offset).count { $0 == UInt8(ascii: "\n") } + 1
             throw Stop("\(path): line \(line): not valid JSON: \(error.reason)")
@@ -79,66 +77,6 @@ extension JSONValue {
         case .number(let value): Int(exactly: value).map { "\($0)" } ?? "\(value)"
         case .text(let value): value
         case .null, .array, .object: nil
-        }
-    }
-}
-
-/// What people put into JSON files although JSON has no place for it.
-enum JSONComments {
-    /// The text with spaces for `// …`, `/* … */` and commas before a closing bracket: everything
-    /// else keeps its place, so that errors name the right line.
-    static func removed(from text: [UInt8]) -> [UInt8] {
-        var plain = text
-        var comma: Int?
-        var index = 0
-        while index < text.count {
-            let byte = text[index]
-            switch byte {
-            case UInt8(ascii: "\""):
-                comma = nil
-                index = end(ofText: text, from: index)
-            case UInt8(ascii: "/"):
-                let end = end(ofComment: text, from: index)
-                if end == index { comma = nil }
-                for place in index..<end where text[place] != UInt8(ascii: "\n") {
-                    plain[place] = UInt8(ascii: " ")
-                }
-                index = max(index + 1, end)
-            case UInt8(ascii: ","):
-                comma = index
-                index += 1
-            case UInt8(ascii: "}"), UInt8(ascii: "]"):
-                if let comma { plain[comma] = UInt8(ascii: " ") }
-                comma = nil
-                index += 1
-            default:
-                if byte > UInt8(ascii: " ") { comma = nil }
-                index += 1
-            }
-        }
-        return plain
-    }
-
-    private static func end(ofText text: [UInt8], from start: Int) -> Int {
-        var index = start + 1
-        while index < text.count, text[index] != UInt8(ascii: "\"") {
-            index += text[index] == UInt8(ascii: "\\") ? 2 : 1
-        }
-        return min(text.count, index + 1)
-    }
-
-    /// `start` when no comment begins there.
-    private static func end(ofComment text: [UInt8], from start: Int) -> Int {
-        guard start + 1 < text.count else { return start }
-        let rest = text[(start + 2)...]
-        switch text[start + 1] {
-        case UInt8(ascii: "/"): return rest.firstIndex(of: UInt8(ascii: "\n")) ?? text.count
-        case UInt8(ascii: "*"):
-            return rest.indices.first {
-                text[$0] == UInt8(ascii: "*") && $0 + 1 < text.count
-                    && text[$0 + 1] == UInt8(ascii: "/")
-            }.map { $0 + 2 } ?? start
-        default: return start
         }
     }
 }

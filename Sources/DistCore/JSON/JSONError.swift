@@ -1,7 +1,7 @@
-/// Why bytes are no JSON text that is taken here, and where that was noticed.
+/// The reason why input was rejected as JSON, and the position of the error.
 package struct JSONError: Error, Hashable, Sendable {
     package let reason: String
-    /// In bytes from the start.
+    /// Byte offset from the start of the input.
     package let offset: Int
 
     package init(reason: String, offset: Int) {

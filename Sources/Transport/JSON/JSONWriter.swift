@@ -1,0 +1,240 @@
+/// A streaming JSON encoder. It writes members in the order of the calls and adds the punctuation.
+///
+/// Use `member` and the named containers inside an object, and `value` and the unnamed containers
+/// elsewhere. A nil value is written as `null`.
+///
+///     JSONWriter.line { json in
+///         json.member("name", "n1")
+///         json.array("ports") { $0.value(6379) }
+///     }
+package struct JSONWriter {
+    package enum Layout: Sendable {
+        /// No whitespace.
+        case compact
+        /// Each item of the outermost container on its own line.
+        case itemPerLine
+    }
+
+    private var bytes: [UInt8] = []
+    private let layout: Layout
+    private var depth = 0
+    private var position = Position.afterName
+
+    /// Determines the separator before the next item. A top-level value needs none.
+    private enum Position { case afterName, afterBracket, afterItem }
+
+    /// Appends the one value that `body` writes, without copying `output`.
+    package static func append(
+        to output: inout [UInt8], layout: Layout = .compact, _ body: (inout JSONWriter) -> Void
+    ) {
+        var writer = JSONWriter(layout: layout)
+        swap(&writer.bytes, &output)
+        body(&writer)
+        swap(&writer.bytes, &output)
+    }
+
+    /// Returns the one value that `body` writes.
+    package static func text(
+        layout: Layout = .compact, _ body: (inout JSONWriter) -> Void
+    ) -> String {
+        var bytes: [UInt8] = []
+        append(to: &bytes, layout: layout, body)
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Appends an object and a line feed: one record of JSON Lines.
+    package static func appendLine(
+        to output: inout [UInt8], _ members: (inout JSONWriter) -> Void
+    ) {
+        append(to: &output) { $0.object(members) }
+        output.append(UInt8(ascii: "\n"))
+    }
+
+    /// Returns an object and a line feed.
+    package static func line(_ members: (inout JSONWriter) -> Void) -> String {
+        text { $0.object(members) } + "\n"
+    }
+
+    /// Returns `string` escaped and in quotes.
+    package static func quoted(_ string: String) -> String { text { $0.value(string) } }
+
+    private init(layout: Layout) { self.layout = layout }
+
+    package mutating func object(_ members: (inout JSONWriter) -> Void) {
+        open(UInt8(ascii: "{"))
+        members(&self)
+        close(UInt8(ascii: "}"))
+    }
+
+    package mutating func object(_ name: String, _ members: (inout JSONWriter) -> Void) {
+        writeName(name)
+        object(members)
+    }
+
+    package mutating func array(_ elements: (inout JSONWriter) -> Void) {
+        open(UInt8(ascii: "["))
+        elements(&self)
+        close(UInt8(ascii: "]"))
+    }
+
+    package mutating func array(_ name: String, _ elements: (inout JSONWriter) -> Void) {
+        writeName(name)
+        array(elements)
+    }
+
+    /// Writes an array with one object for each item.
+    package mutating func objects<Item>(
+        of items: some Sequence<Item>, _ members: (inout JSONWriter, Item) -> Void
+    ) {
+        array { json in
+            for item in items { json.object { members(&$0, item) } }
+        }
+    }
+
+    package mutating func objects<Item>(
+        _ name: String, of items: some Sequence<Item>, _ members: (inout JSONWriter, Item) -> Void
+    ) {
+        writeName(name)
+        objects(of: items, members)
+    }
+
+    package mutating func value(_ string: String) {
+        beginItem()
+        var string = string
+        string.withUTF8 { writeString($0) }
+    }
+
+    package mutating func value(_ number: Int) {
+        beginItem()
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
+            guard let start = digits.baseAddress else { return }
+            let count = writeDecimal(Int64(number), at: start)
+            bytes.append(contentsOf: UnsafeBufferPointer(start: start, count: count))
+        }
+    }
+
+    package mutating func member(_ name: String, _ string: String?) {
+        guard let string else { return null(name) }
+        writeName(name)
+        value(string)
+    }
+
+    /// The concrete overload keeps grep hits off the slower generic one.
+    package mutating func member(_ name: String, _ number: Int) {
+        writeName(name)
+        value(number)
+    }
+
+    package mutating func member(_ name: String, _ number: (some BinaryInteger)?) {
+        member(name, literal: number.map { String($0) } ?? "null")
+    }
+
+    /// Writes `null` for infinity and NaN, which JSON cannot represent.
+    package mutating func member(_ name: String, _ number: Double) {
+        member(name, literal: number.isFinite ? "\(number)" : "null")
+    }
+
+    package mutating func member(_ name: String, _ flag: Bool) {
+        member(name, literal: flag ? "true" : "false")
+    }
+
+    package mutating func member(_ name: String, _ strings: [String]) {
+        array(name) { json in
+            for string in strings { json.value(string) }
+        }
+    }
+
+    package mutating func null(_ name: String) { member(name, literal: "null") }
+
+    /// Writes a value that the caller has formatted, such as `1.500`. It must be valid JSON.
+    package mutating func member(_ name: String, literal: String) {
+        writeName(name)
+        beginItem()
+        bytes += literal.utf8
+    }
+
+    /// Writes `data` as the string `name` if it is valid UTF-8, else in Base64 as `binaryName`.
+    package mutating func member(_ name: String, orBase64 binaryName: String, _ data: [UInt8]) {
+        if let string = String(validating: data, as: UTF8.self) { return member(name, string) }
+        writeName(binaryName)
+        beginItem()
+        bytes.append(UInt8(ascii: "\""))
+        Base64.append(data, to: &bytes)
+        bytes.append(UInt8(ascii: "\""))
+    }
+
+    /// Writes arbitrary bytes as ripgrep does: `{"text":…}`, or `{"bytes":…}` in Base64.
+    package mutating func member(_ name: String, data: [UInt8]) {
+        object(name) { $0.member("text", orBase64: "bytes", data) }
+    }
+
+    /// Writes `items`, unless the output would then exceed `limit` bytes. Returns whether it did.
+    package mutating func write(within limit: Int, _ items: (inout JSONWriter) -> Void) -> Bool {
+        let (oldCount, oldPosition) = (bytes.count, position)
+        items(&self)
+        guard bytes.count > limit else { return true }
+        bytes.removeLast(bytes.count - oldCount)
+        position = oldPosition
+        return false
+    }
+
+    private mutating func open(_ bracket: UInt8) {
+        beginItem()
+        bytes.append(bracket)
+        depth += 1
+        position = .afterBracket
+    }
+
+    private mutating func close(_ bracket: UInt8) {
+        if breaksLines { bytes.append(UInt8(ascii: "\n")) }
+        bytes.append(bracket)
+        depth -= 1
+        position = .afterItem
+    }
+
+    private var breaksLines: Bool { layout == .itemPerLine && depth == 1 }
+
+    private mutating func beginItem() {
+        if position == .afterItem { bytes.append(UInt8(ascii: ",")) }
+        if position != .afterName, breaksLines { bytes += "\n  ".utf8 }
+        position = .afterItem
+    }
+
+    private mutating func writeName(_ name: String) {
+        value(name)
+        bytes.append(UInt8(ascii: ":"))
+        position = .afterName
+    }
+
+    /// Copies each run of bytes that need no escape in one step.
+    private mutating func writeString(_ utf8: UnsafeBufferPointer<UInt8>) {
+        bytes.append(UInt8(ascii: "\""))
+        var start = 0
+        for index in 0..<utf8.count {
+            let byte = utf8[index]
+            guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else {
+                continue
+            }
+            bytes.append(contentsOf: UnsafeBufferPointer(rebasing: utf8[start..<index]))
+            writeEscape(byte)
+            start = index + 1
+        }
+        bytes.append(contentsOf: UnsafeBufferPointer(rebasing: utf8[start...]))
+        bytes.append(UInt8(ascii: "\""))
+    }
+
+    private mutating func writeEscape(_ byte: UInt8) {
+        bytes.append(UInt8(ascii: "\\"))
+        switch byte {
+        case 0x08: bytes.append(UInt8(ascii: "b"))
+        case 0x09: bytes.append(UInt8(ascii: "t"))
+        case 0x0a: bytes.append(UInt8(ascii: "n"))
+        case 0x0c: bytes.append(UInt8(ascii: "f"))
+        case 0x0d: bytes.append(UInt8(ascii: "r"))
+        case 0..<0x20:
+            bytes += (byte < 0x10 ? "u000" : "u00").utf8
+            bytes += String(byte, radix: 16).utf8
+        default: bytes.append(byte)
+        }
+    }
+}
