@@ -7,23 +7,23 @@ extension Node {
     mutating func onFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID
     ) {
-        ground.metrics.frames += 1
-        if let place = ground.peers.position(of: peer) {
-            ground.peers.all[place].heard = ground.now.instant
+        context.metrics.frames += 1
+        if let place = context.peers.position(of: peer) {
+            context.peers.all[place].heard = context.now.instant
         }
         guard let kind = PeerKind(rawValue: header.kind) else {
-            ground.metrics.invalidFrames += 1
+            context.metrics.invalidFrames += 1
             return
         }
-        if kind.servesClients { ground.lastServed = ground.now.instant }
+        if kind.servesClients { repair.lastServed = context.now.instant }
         // A stamp too far ahead is not taken, and counted (V3); the frame may still be good.
-        _ = ground.clock.observe(HybridClock(rawValue: header.clock), at: ground.now.wall)
-        if let epoch = ground.topology?.epoch, header.epoch > epoch {
-            formation.pullTopology(from: peer, &ground)
+        _ = context.clock.observe(HybridClock(rawValue: header.clock), at: context.now.wall)
+        if let epoch = context.topology?.epoch, header.epoch > epoch {
+            formation.pullTopology(from: peer, &context)
         }
         let deadline =
-            header.deadline == 0 ? nil : ground.now.instant + .milliseconds(Int(header.deadline))
+            header.deadline == 0 ? nil : context.now.instant + .milliseconds(Int(header.deadline))
         let envelope = Envelope(header: header, sender: peer, deadline: deadline)
-        if !kind.message.receive(body, envelope, at: &self) { ground.metrics.invalidFrames += 1 }
+        if !kind.message.receive(body, envelope, at: &self) { context.metrics.invalidFrames += 1 }
     }
 }

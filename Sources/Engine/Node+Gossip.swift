@@ -6,25 +6,26 @@ extension Node {
     /// Runs one step of the membership machine and carries out what it wants.
     mutating func gossiped(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
         var effects: [GossipEffect] = []
-        ground.gossip.latestBootEpoch = ground.latestBootEpoch
-        step(&ground.gossip, ground.now.instant, &effects)
+        context.gossip.latestBootEpoch = context.latestBootEpoch
+        step(&context.gossip, context.now.instant, &effects)
         var changed = false
         for effect in effects {
             switch effect {
-            case .send(let bytes, let address): ground.effects.append(.datagram(bytes, to: address))
+            case .send(let bytes, let address):
+                context.effects.append(.datagram(bytes, to: address))
             case .changed(let event):
                 changed = true
-                ground.note(event)
-            case .refused(let refusal): gossipGuard.log(refusal, &ground)
+                context.note(event)
+            case .refused(let refusal): gossipGuard.log(refusal, &context)
             case .bootEpochBehind(let known):
-                guard known >= ground.bootEpoch else { break }
-                ground.raiseBootEpoch(above: known)
-                if ground.topology != nil { recovery.start(&ground) }
+                guard known >= context.bootEpoch else { break }
+                context.raiseBootEpoch(above: known)
+                if context.topology != nil { recovery.start(&context, &replica) }
             case .stream(let bytes, let peer):
-                _ = ground.send(.membership, ground.nextID(), bytes, to: peer)
+                _ = context.send(.membership, context.nextID(), bytes, to: peer)
             case .broadcast(let broadcast): onBroadcast(broadcast)
-            case .resolve(let name): ground.effects.append(.resolve(name))
-            case .displaced(let address): ground.giveWay(to: address)
+            case .resolve(let name): context.effects.append(.resolve(name))
+            case .displaced(let address): context.giveWay(to: address)
             }
         }
         if changed { membersChanged() }
@@ -35,14 +36,14 @@ extension Node {
         guard broadcast.kind == .topology, let news = TopologyNews(broadcast.payload) else {
             return
         }
-        formation.onTopologyNews(news, from: broadcast.origin.id, &ground)
+        formation.onTopologyNews(news, from: broadcast.origin.id, &context)
     }
 
     /// Liveness moved, or metadata: peers, formation and topology follow.
     private mutating func membersChanged() {
-        let away = ground.peers.all.filter { $0.isLinked && !$0.isReachable }.map(\.id)
-        ground.updatePeers()
-        for peer in away where ground.isReachable(peer) { peerReturned(peer) }
+        let away = context.peers.all.filter { $0.isLinked && !$0.isReachable }.map(\.id)
+        context.updatePeers()
+        for peer in away where context.isReachable(peer) { peerReturned(peer) }
         seekTopology()
     }
 }

@@ -9,19 +9,21 @@ import GrepvineTransport
 ///
 /// Effects gather in `effects` and frames in the outboxes of `peers`, until the runtime takes them.
 package struct Node: ~Copyable {
-    /// What all parts share: who the node is, the cluster, the store, and what goes out.
-    package var ground: Ground
+    /// State shared by the components: identity, clocks, peers, timers and pending output.
+    package var context: NodeContext
+    /// The data that this node stores as an owner. Other modules change it only through `Node`.
+    package internal(set) var replica: LocalReplica
     package let started: Instant
 
-    // The parts. Each changes its own state and the ground, and leaves word for the others in
-    // `ground.events`.
+    // The components. Each changes its own state, the context and the replica, and notifies the
+    // others through `context.events`.
 
     /// Coordinates writes (section 6).
     var writes: Writes
     /// Coordinates reads (section 7).
     var reads: Reads
     /// Answers Swift clients that ask the owners of a key themselves.
-    package let directClients = DirectClients()
+    let directClients = DirectClients()
     /// Atomic operations, scripts and transactions (C1–C5).
     var operations = Operations()
     /// FLUSHALL.
@@ -58,7 +60,8 @@ package struct Node: ~Copyable {
     /// The next request may be about the same key: operations wait for it, to be done in one step.
     package var isGathering = false
     private var nextUpkeep = Instant.start
-    private var storeUpkeep = StoreUpkeep()
+    /// Keys of other owners at which this node has recently seen chunked collections.
+    var longElsewhere: Set<KeyHash> = []
 
     /// - Parameters:
     ///   - state: what an earlier start left behind; the boot epoch in it is already raised.
@@ -86,9 +89,10 @@ package struct Node: ~Copyable {
             cluster: configuration.cluster, metadata: Metadata(),
             configuration: configuration.gossip, seeds: configuration.seeds,
             seed: generator.next(), isSealed: configuration.gossipEncryption.seals)
-        ground = Ground(
+        context = NodeContext(
             configuration: configuration, id: state.id, bootEpoch: state.bootEpoch, gossip: gossip,
-            store: store, firstID: firstID, now: now)
+            firstID: firstID, now: now)
+        replica = LocalReplica(store: store, keeper: keeper, timeouts: timeouts)
         started = now.instant
         writes = Writes(firstID: firstID)
         reads = Reads(firstID: firstID, now: now.instant)
@@ -99,39 +103,38 @@ package struct Node: ~Copyable {
         gossipGuard = GossipGuard(
             configuration.gossipEncryption, senders: configuration.gossip.maximumMembers)
         keyring.ring = configuration.keyring
-        if let keeper { ground.store.keep(with: keeper) }
-        if let kept { ground.adopt(kept) }
+        if let kept { replica.restore(kept, &context) }
         start(with: state.topology)
     }
 
     /// The one entrance. What follows from the event lies in `effects` and the outboxes.
     package mutating func handle(_ event: Event, at now: Moment) {
-        ground.advance(to: now)
+        replica.advance(to: now, &context)
         switch event {
         case .request(let request, let id, let deadline):
             onRequest(request, id, deadline: deadline)
         case .frame(let header, let body, let peer):
             onFrame(header, body, from: peer)
         case .datagram(let bytes, let address):
-            guard gossipGuard.admits(bytes, from: address, &ground) else { break }
+            guard gossipGuard.admits(bytes, from: address, &context) else { break }
             gossiped { $0.receive(bytes, from: address, now: $1, into: &$2) }
         case .opened(let opened, let address):
-            guard let datagram = gossipGuard.admit(opened, from: address, &ground) else { break }
+            guard let datagram = gossipGuard.admit(opened, from: address, &context) else { break }
             gossiped { $0.receive(datagram, size: opened.size, from: address, now: $1, into: &$2) }
         case .unopened(let datagram, let address):
-            gossipGuard.onUnopened(datagram, from: address, &ground)
-        case .keyring(let event): keyring.onKeyring(event, &ground)
+            gossipGuard.onUnopened(datagram, from: address, &context)
+        case .keyring(let event): keyring.onKeyring(event, &context)
         case .linkUp(let peer, let version): linkUp(peer, speaking: version)
         case .linkDown(let peer): linkDown(peer)
-        case .searched(let report): greps.onSearched(report, &ground)
-        case .indexed(let report): indexing.onIndexed(report, &ground)
+        case .searched(let report): greps.onSearched(report, &context, &replica)
+        case .indexed(let report): indexing.onIndexed(report, &context, &replica)
         case .sessionClosed(let session):
-            greps.close(of: session, &ground)
-            operations.endAll(of: session, &ground)
+            greps.close(of: session, &context)
+            operations.endAll(of: session, &context, &replica)
             publishing.subscriptions.removeAll(of: session)
         case .resolved(let name, let addresses):
             gossiped { $0.resolved(name, to: addresses, now: $1, into: &$2) }
-        case .inquired(let findings): formation.onInquired(findings, &ground)
+        case .inquired(let findings): formation.onInquired(findings, &context)
         case .dataPlane(let isHealthy):
             gossiped { membership, now, _ in membership.update(isHealthy: isHealthy, now: now) }
         case .leaving: gossiped { $0.leave(now: $1, into: &$2) }
@@ -139,7 +142,7 @@ package struct Node: ~Copyable {
         }
         passOn()
         if !isGathering { startReady() }
-        ground.tellDecisions()
+        replica.tellDecisions(&context)
     }
 
     /// No further request follows for now.
@@ -154,10 +157,10 @@ package struct Node: ~Copyable {
         // What ends lets others begin, which may end at once.
         repeat {
             while let key = operations.ready.popLast() {
-                operations.startRound(on: key, &ground)
+                operations.startRound(on: key, &context, &replica)
                 passOn()
             }
-            if ground.order.hasReady { startWaiting() }
+            if context.replies.order.hasReady { startWaiting() }
         } while !operations.ready.isEmpty
     }
 
@@ -166,61 +169,62 @@ package struct Node: ~Copyable {
     ///
     /// - Parameter start: where those begin that are passed on; the ones before it are under way.
     mutating func passOn(from start: Int = 0) {
-        guard start < ground.events.count else { return }
+        guard start < context.events.count else { return }
         var next = start
-        while next < ground.events.count {
-            let event = ground.events[next]
+        while next < context.events.count {
+            let event = context.events[next]
             next += 1
-            let told = ground.events.count
+            let told = context.events.count
             pass(event)
-            if ground.events.count > told { passOn(from: told) }
+            if context.events.count > told { passOn(from: told) }
         }
-        ground.events.removeLast(ground.events.count - start)
+        context.events.removeLast(context.events.count - start)
     }
 
     private mutating func pass(_ event: InternalEvent) {
         switch event {
-        case .dirty(let partition, let owner): repair.markDirty(partition, at: owner, &ground)
-        case .missed(let write, let owners): hints.keep(of: write, for: owners, &ground)
+        case .dirty(let partition, let owner): repair.markDirty(partition, at: owner, &context)
+        case .missed(let write, let owners): hints.keep(of: write, for: owners, &context)
         case .silent(let owner): gossiped { $0.suspect(owner, now: $1, into: &$2) }
         case .lost:
-            recovery.goOn(&ground)
-            formation.updateMetadata(&ground)
+            recovery.goOn(&context, replica)
+            formation.updateMetadata(&context, replica)
         case .forgot(let partition):
             recovery.restart(partition)
-            recovery.goOn(&ground)
-        case .flushed(let number, let peer): flushes.flushed(number, for: peer, &ground)
-        case .metadata: formation.updateMetadata(&ground)
+            recovery.goOn(&context, replica)
+        case .flushed(let number, let peer): flushes.flushed(number, for: peer, &context, &replica)
+        case .metadata: formation.updateMetadata(&context, replica)
         case .message(let message, let envelope): message.deliver(envelope, to: &self)
-        case .searchLost(let search): greps.fail(search: search, &ground)
+        case .searchLost(let search): greps.fail(search: search, &context, replica)
         case .read(let order):
             reads.read(
                 order.key, level: .quorum, atLeast: order.atLeast, ballot: order.ballot,
-                purpose: order.purpose, deadline: order.deadline, &ground)
-        case .write(let write): writes.write(write, &ground)
+                purpose: order.purpose, deadline: order.deadline, &context, &replica)
+        case .write(let write): writes.write(write, &context, &replica)
         case .change(let mutation, let level, let purpose, let deadline):
-            writes.write(mutation, level: level, purpose: purpose, deadline: deadline, &ground)
+            writes.write(
+                mutation, level: level, purpose: purpose, deadline: deadline, &context, &replica)
         case .hasRead(_, .opposed(let id), let outcome):
-            writes.hasRead(outcome, of: id, &ground)
+            writes.hasRead(outcome, of: id, &context, &replica)
         case .hasRead(let key, let purpose, let outcome):
-            operations.hasRead(key, purpose, outcome, &ground)
+            operations.hasRead(key, purpose, outcome, &context, &replica)
         case .hasWritten(.readRepair(let repair), let partition, let outcome):
-            reads.onRepaired(repair, partition, with: outcome, &ground)
+            reads.onRepaired(repair, partition, with: outcome, &context, &replica)
         case .hasWritten(let purpose, _, let outcome):
-            operations.hasWritten(purpose, outcome, &ground)
-        case .arrived(let key): operations.onArrival(at: key, &ground)
+            operations.hasWritten(purpose, outcome, &context, &replica)
+        case .arrived(let key): operations.onArrival(at: key, &context)
         case .publish(let payload, let channel):
-            publishing.publish(payload, to: channel, nil, &ground)
+            publishing.publish(payload, to: channel, nil, &context)
         }
     }
 
     /// When to send `.wake`, unless something else happens before.
     package var nextWake: Instant {
         // In pairs: `min` of more than three values allocates.
-        var next = min(ground.gossip.nextWake, ground.deadlines.next ?? .distantFuture)
-        next = min(next, min(ground.pauses.next ?? .distantFuture, reads.hedging.next))
+        var next = min(context.gossip.nextWake, context.timers.next)
+        next = min(next, reads.hedging.next)
         next = min(next, min(recovery.nextRound, repair.nextDue))
-        return min(min(next, nextUpkeep), min(storeUpkeep.next, nextOrdinary))
+        return min(min(next, nextUpkeep), min(replica.upkeep.next, nextOrdinary))
     }
 
     /// When some ordinary read or write has waited too long.
@@ -228,73 +232,79 @@ package struct Node: ~Copyable {
         let write = writes.ordinary.oldest.map { writes.ordinary[$0].began } ?? .distantFuture
         let read = reads.ordinary.oldest.map { reads.ordinary[$0].began } ?? .distantFuture
         let oldest = min(write, read)
-        return oldest == .distantFuture ? oldest : oldest + ground.timeouts.retry
+        return oldest == .distantFuture ? oldest : oldest + context.timeouts.retry
     }
 
     private mutating func wake() {
-        if ground.gossip.nextWake <= ground.now.instant { gossiped { $0.wake(now: $1, into: &$2) } }
-        writes.ordinaryDue(&ground)
-        reads.ordinaryDue(&ground)
+        if context.gossip.nextWake <= context.now.instant {
+            gossiped { $0.wake(now: $1, into: &$2) }
+        }
+        writes.ordinaryDue(&context)
+        reads.ordinaryDue(&context, &replica)
         passOn()
-        for deadline in ground.takeDeadlines() {
+        for deadline in context.timers.takeDue(at: context.now.instant) {
             pass(deadline)
             passOn()
         }
-        reads.hedgeDue(&ground)
-        clocks.compare(&ground)
+        reads.hedgeDue(&context, &replica)
+        clocks.compare(&context, &replica)
         passOn()
-        if recovery.nextRound <= ground.now.instant { recovery.retry(&ground) }
-        if repair.nextDue <= ground.now.instant { repair.due(&ground) }
-        if storeUpkeep.next <= ground.now.instant { storeUpkeep.goOn(&ground) }
-        if nextUpkeep <= ground.now.instant {
-            nextUpkeep = ground.now.instant + .milliseconds(100)
-            storeUpkeep.begin(&ground)
-            ground.noteClock()
-            indexing.look(&ground)
-            memory.watch(&ground)
-            if let larger = formation.considerAdmitting(&ground) { adopt(larger) }
-            hints.tend(&ground)
+        if recovery.nextRound <= context.now.instant { recovery.retry(&context, replica) }
+        if repair.nextDue <= context.now.instant { repair.due(&context, replica) }
+        if replica.upkeep.next <= context.now.instant { replica.continueUpkeep(context) }
+        if nextUpkeep <= context.now.instant {
+            nextUpkeep = context.now.instant + .milliseconds(100)
+            replica.beginUpkeep(context)
+            replica.noteClock(context)
+            indexing.look(&context, &replica)
+            memory.watch(&context, replica)
+            if let larger = formation.considerAdmitting(&context, replica) { adopt(larger) }
+            hints.tend(&context)
             passOn()
-            ground.noteIsolation()
-            repair.tellBehind(&ground)
-            repair.catchUp(&ground)
+            replica.noteIsolation(context)
+            repair.tellBehind(&context)
+            repair.catchUp(&context, &replica)
             writes.giveBackRoom()
             reads.giveBackRoom()
-            ground.order.giveBackRoom()
-            operations.endOldPromises(&ground)
-            operations.tendPieces(&ground)
-            ground.keptAnswers.tend(now: ground.now.instant)
-            operations.noteAwaited(&ground)
-            publishing.invalidateCaches(&ground)
-            publishing.tellOfKeys(&ground)
+            context.replies.order.giveBackRoom()
+            operations.endOldPromises(&context, &replica)
+            operations.tendPieces(&context, &replica)
+            replica.keptAnswers.tend(now: context.now.instant)
+            operations.noteAwaited(&replica)
+            publishing.invalidateCaches(&context)
+            publishing.tellOfKeys(&context, &replica)
             passOn()
-            repair.sweepExchanges(&ground)
-            fences.sweepRounds(&ground)
-            if fences.isSurveyDue(&ground) { fences.survey(from: watermark, &ground) }
-            if ground.configuration.plantedBug == .ageBasedPurge { fences.purgeByAge(&ground) }
-            repair.scrub(&ground)
+            repair.sweepExchanges(&context, replica)
+            fences.sweepRounds(&context, &replica)
+            if fences.isSurveyDue(&context, replica) {
+                fences.survey(from: watermark, &context, &replica)
+            }
+            if context.configuration.plantedBug == .ageBasedPurge {
+                fences.purgeByAge(&context, &replica)
+            }
+            repair.scrub(&context, &replica)
         }
     }
 
     private mutating func pass(_ deadline: Deadline) {
         switch deadline {
-        case .write(let id): writes.due(id, &ground)
-        case .read(let id): reads.due(id, &ground)
-        case .askAgain(let id): writes.askAgainDue(id, &ground)
+        case .write(let id): writes.due(id, &context, &replica)
+        case .read(let id): reads.due(id, &context, &replica)
+        case .askAgain(let id): writes.askAgainDue(id, &context, &replica)
         case .operation(let key): operations.operationDue(key)
-        case .program(let id): operations.programDue(id, &ground)
-        case .handed(let number): operations.handedDue(number, &ground)
-        case .publication(let number): publishing.due(number, &ground)
-        case .flush(let number): flushes.due(number, &ground)
-        case .pull(let id): recovery.pullDue(id, &ground)
-        case .fetch(let name): repair.fetchDue(name, &ground)
-        case .stream(let id): greps.due(id, &ground)
-        case .resting(let search): greps.restDue(search, &ground)
-        case .search(let id): greps.searchDue(id, &ground)
-        case .keys(let id): keyQueries.due(id, &ground)
-        case .keyring(let id): keyring.due(id, &ground)
+        case .program(let id): operations.programDue(id, &context, &replica)
+        case .handed(let number): operations.handedDue(number, &context, &replica)
+        case .publication(let number): publishing.due(number, &context)
+        case .flush(let number): flushes.due(number, &context, &replica)
+        case .pull(let id): recovery.pullDue(id, &context, replica)
+        case .fetch(let name): repair.fetchDue(name, &context, replica)
+        case .stream(let id): greps.due(id, &context, replica)
+        case .resting(let search): greps.restDue(search, &context, replica)
+        case .search(let id): greps.searchDue(id, &context)
+        case .keys(let id): keyQueries.due(id, &context, replica)
+        case .keyring(let id): keyring.due(id, &context)
         case .formation: formationDue()
-        case .recovery: recovery.goOn(&ground)
+        case .recovery: recovery.goOn(&context, replica)
         }
     }
 }

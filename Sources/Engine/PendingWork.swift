@@ -35,7 +35,7 @@ extension Node {
         work.hints = hints.count
         work.reads = reads.count
         work.operations =
-            operations.count + operations.handed.count + ground.promises.count
+            operations.count + operations.handed.count + replica.promises.count
         work.pulls = recovery.waiting
         work.exchanges = repair.underWay
         work.dirty = repair.dirty

@@ -151,7 +151,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
     /// Writes what was appended. An error is final: what was to be answered must not be.
     func write(_ node: inout Node) throws(StateError) {
         var failed: StateError?
-        node.ground.keepAll { serial, offset, bytes in
+        node.keepAll { serial, offset, bytes in
             guard failed == nil, let descriptor = descriptors[serial] else { return }
             unsynced.insert(serial)
             written += UInt64(bytes.count)

@@ -39,8 +39,8 @@ extension Server {
     /// No name stands for all peers, and so does no id.
     private func peer(named name: String?) throws(Failure) -> NodeID? {
         guard let name else { return nil }
-        if let peer = node.ground.peers.all.first(where: { $0.name == name }) { return peer.id }
-        let names = node.ground.peers.all.map(\.name).joined(separator: ", ")
+        if let peer = node.context.peers.all.first(where: { $0.name == name }) { return peer.id }
+        let names = node.context.peers.all.map(\.name).joined(separator: ", ")
         throw Failure(.badRequest, "this node has no peer \(name); its peers are: \(names)")
     }
 
@@ -48,7 +48,7 @@ extension Server {
         guard let edge else { return ChaosReport() }
         let rules = edge.injector.rules.sorted { $0.key < $1.key }.map { way, rule in
             ChaosRule(
-                peer: way.peer.map { node.ground.name(of: $0) },
+                peer: way.peer.map { node.context.name(of: $0) },
                 directions: ChaosDirections(rawValue: way.direction.rawValue),
                 faults: rule.faults,
                 remaining: rule.end.map {
@@ -83,12 +83,12 @@ extension Server {
                 LogEvent(
                     .warning, "chaos-ended",
                     [
-                        "peer": .text(way.peer.map { node.ground.name(of: $0) } ?? "all"),
+                        "peer": .text(way.peer.map { node.context.name(of: $0) } ?? "all"),
                         "direction": .of(ChaosDirections(rawValue: way.direction.rawValue)),
                     ]))
         }
         while let item = edge?.take(now.instant) { letOn(item) }
-        node.ground.metrics.chaos = edge?.counts
+        node.context.metrics.chaos = edge?.counts
     }
 
     /// What belongs to a connection that is gone went with it.
@@ -125,7 +125,7 @@ extension Server {
 
     /// Peers may be known by a name, datagrams come from numbers.
     private func peer(at address: Address) -> NodeID? {
-        node.ground.peers.all.first {
+        node.context.peers.all.first {
             $0.address == address || gossipAddresses[$0.address]?.address == address
         }?.id
     }

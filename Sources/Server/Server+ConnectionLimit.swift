@@ -27,21 +27,21 @@ extension Server {
 
     /// A Redis client is only told that there is no room; the other faces serve.
     func takeSparePlace(_ session: Session) {
-        node.ground.warn(
+        node.context.warn(
             "clients-at-limit",
             [
                 "limit": .count(clientLimit), "address": .text("\(session.connection.peer)"),
                 "hint": "raise --max-connections, or look for clients that do not close",
             ])
         if session.face == .resp {
-            node.ground.metrics.connectionsRefused += 1
+            node.context.metrics.connectionsRefused += 1
             session.connection.output.appendError("ERR max number of clients reached")
             session.isEnding = true
         }
         if let places = spare[session.face], places.count >= Self.sparePlaces,
             let first = places.first.flatMap({ sessions[$0] })
         {
-            if session.face != .resp { node.ground.metrics.connectionsRefused += 1 }
+            if session.face != .resp { node.context.metrics.connectionsRefused += 1 }
             end(first)
         }
         session.isSpare = true
@@ -76,14 +76,14 @@ extension Server {
         var facts = ProcessFacts()
         facts.id = getpid()
         facts.clientLimit = clientLimit
-        facts.requestsPerSecond = node.ground.metrics.requests &- requestsBefore
-        requestsBefore = node.ground.metrics.requests
+        facts.requestsPerSecond = node.context.metrics.requests &- requestsBefore
+        requestsBefore = node.context.metrics.requests
         (facts.bytesReceived, facts.bytesSent) = closedTraffic
         for session in sessions.values {
             facts.bytesReceived &+= session.connection.bytesReceived
             facts.bytesSent &+= session.connection.bytesSent
         }
-        let before = node.ground.metrics.process
+        let before = node.context.metrics.process
         facts.receivedPerSecond = facts.bytesReceived &- before.bytesReceived
         facts.sentPerSecond = facts.bytesSent &- before.bytesSent
         var usage = rusage()
@@ -92,11 +92,11 @@ extension Server {
         facts.mostMemory = usage.ru_maxrss << 10
         facts.systemSeconds = usage.ru_stime.seconds
         facts.userSeconds = usage.ru_utime.seconds
-        node.ground.metrics.process = facts
-        node.ground.metrics.peerConnections = links.count + peerSessions
-        node.ground.metrics.residentBytes = ResidentMemory.bytes()
-        if let limit = configuration.coldLimit, node.ground.metrics.residentBytes > limit {
-            node.ground.store.letColdPagesGo()
+        node.context.metrics.process = facts
+        node.context.metrics.peerConnections = links.count + peerSessions
+        node.context.metrics.residentBytes = ResidentMemory.bytes()
+        if let limit = configuration.coldLimit, node.context.metrics.residentBytes > limit {
+            node.replica.store.letColdPagesGo()
         }
     }
 }

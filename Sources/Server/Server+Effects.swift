@@ -14,7 +14,7 @@ extension Server {
             sendFrames()
             flushTouched()
             if touched.isEmpty { syncAnswers() }
-        } while !node.ground.isSettled || !touched.isEmpty || hasResumed
+        } while !node.context.isSettled || !touched.isEmpty || hasResumed
         datagrams.flush()
     }
 
@@ -27,10 +27,10 @@ extension Server {
 
     private func carryOutEffects() {
         var rounds = 0
-        while !node.ground.isSettled, rounds < 16 {
+        while !node.context.isSettled, rounds < 16 {
             rounds += 1
             var effects: [Effect] = []
-            swap(&effects, &node.ground.effects)
+            swap(&effects, &node.context.effects)
             for effect in effects { carryOut(effect) }
             handOver()
             latest = nil
@@ -38,8 +38,8 @@ extension Server {
     }
 
     private func handOver() {
-        guard !node.ground.plainReplies.isEmpty else { return }
-        swap(&replies, &node.ground.plainReplies)
+        guard !node.context.replies.plain.isEmpty else { return }
+        swap(&replies, &node.context.replies.plain)
         var next = 0
         while next < replies.replies.count {
             let run = replies.run(from: next)
@@ -156,8 +156,8 @@ extension Server {
     }
 
     func countStateWrites() {
-        node.ground.metrics.stateWrites = state?.writes ?? 0
-        node.ground.metrics.stateSyncs = state?.syncs ?? 0
+        node.context.metrics.stateWrites = state?.writes ?? 0
+        node.context.metrics.stateSyncs = state?.syncs ?? 0
     }
 
     /// With so many bytes before it, a peer is sent nothing more. The node sees what waits in an
@@ -167,14 +167,14 @@ extension Server {
     /// Frames for peers go to their links. Without a link they wait only for one that is being made
     /// to a peer that has called; of all others the node was told.
     private func sendFrames() {
-        for place in node.ground.peers.all.indices {
-            let outbox = node.ground.peers.all[place].outbox
+        for place in node.context.peers.all.indices {
+            let outbox = node.context.peers.all[place].outbox
             guard !outbox.isEmpty else { continue }
-            let peer = node.ground.peers.all[place].id
+            let peer = node.context.peers.all[place].id
             guard let session = links[peer]?.session.flatMap({ sessions[$0] }),
                 session.link?.state == .up
             else {
-                if !node.ground.peers.all[place].isAwaited { outbox.removeAll() }
+                if !node.context.peers.all[place].isAwaited { outbox.removeAll() }
                 continue
             }
             guard session.connection.output.count < Self.mostBeforePeer else {

@@ -28,7 +28,7 @@ extension Server {
                         "hint": "writes are refused until there is room; reads go on",
                     ]))
         }
-        guard node.ground.hasUnkept else { return true }
+        guard node.hasUnkept else { return true }
         do throws(StateError) {
             try files.write(&node)
             return true
@@ -62,7 +62,7 @@ extension Server {
         for serial in freed { files.delete(serial) }
     }
 
-    func countRecords() { node.ground.metrics.disk = records?.metrics }
+    func countRecords() { node.context.metrics.disk = records?.metrics }
 
     private func diskFailed(_ error: StateError) {
         note(
@@ -81,9 +81,9 @@ extension Server {
     /// disk is busy, its report comes first.
     var nextDiskWork: Instant {
         guard let files = records, !isDiskBusy else { return .distantFuture }
-        if node.ground.needsMarks { return now.instant }
+        if node.needsMarks { return now.instant }
         let sync = files.policy == .batch && files.hasUnsynced ? nextSync : .distantFuture
-        return min(sync, node.ground.wantsMarks ? nextMarks : .distantFuture)
+        return min(sync, node.wantsMarks ? nextMarks : .distantFuture)
     }
 
     func tendDisk() {
@@ -95,7 +95,7 @@ extension Server {
                 files.noteSync(time)
                 sendSynced()
                 if time > Self.longSync {
-                    node.ground.warn("disk-slow", ["sync": .duration(time)])
+                    node.context.warn("disk-slow", ["sync": .duration(time)])
                 }
             case .keptMarks(let noted): node.marksWereKept(noted)
             case .failed(let error): diskFailed(error)
@@ -103,8 +103,8 @@ extension Server {
         }
         guard !isDiskBusy, failure == nil else { return }
         files.closeFinished()
-        if node.ground.needsMarks || files.hasManyFinished
-            || (node.ground.wantsMarks && nextMarks <= now.instant)
+        if node.needsMarks || files.hasManyFinished
+            || (node.wantsMarks && nextMarks <= now.instant)
         {
             keepMarks(files)
         } else if files.policy == .batch, files.hasUnsynced, nextSync <= now.instant {
@@ -135,7 +135,7 @@ extension Server {
     private func takeMarks(
         _ files: RecordFiles, isClosed: Bool
     ) -> (marks: KeptMarks, freed: [UInt64]) {
-        var (marks, freed) = node.ground.takeMarks()
+        var (marks, freed) = node.takeMarks()
         marks.machineStart = RecordFiles.start
         marks.wasSynced = files.policy == .always
         marks.isClosed = isClosed

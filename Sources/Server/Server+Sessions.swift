@@ -28,7 +28,7 @@ extension Server {
             return try listener.accept()
         } catch {
             if error.isOutOfDescriptors {
-                node.ground.warn("accept-paused", ["reason": .of(error)])
+                node.context.warn("accept-paused", ["reason": .of(error)])
                 watchListeners([])
                 node.handle(.dataPlane(isHealthy: false), at: now)
                 acceptsAgain = now.instant + .seconds(1)
@@ -52,8 +52,8 @@ extension Server {
         guard (try? poller.add(descriptor, token: session.id, interest: session.interest)) != nil
         else { return session.connection.close() }
         sessions[session.id] = session
-        node.ground.metrics.connections += 1
-        node.ground.metrics.openConnections = sessions.count
+        node.context.metrics.connections += 1
+        node.context.metrics.openConnections = sessions.count
         session.unfinished = session.isGreeting ? (now.instant, 0) : nil
     }
 
@@ -125,7 +125,7 @@ extension Server {
     func executeFilled() {
         guard !filled.isEmpty else { return }
         if prefetches.count > 1 {
-            prefetches.withUnsafeBufferPointer { node.ground.store.prefetch($0) }
+            prefetches.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
         }
         prefetches.removeAll(keepingCapacity: true)
         for session in filled {
@@ -134,7 +134,7 @@ extension Server {
             // Nothing to send or to adjust until other owners have answered.
             if session.connection.output.isEmpty, session.isWaiting, !session.isPaused { continue }
             // What all of them write goes to the disk together.
-            if node.ground.isSettled, !session.isTouched, records == nil {
+            if node.context.isSettled, !session.isTouched, records == nil {
                 flush(session)
             } else {
                 touch(session)
@@ -186,7 +186,7 @@ extension Server {
         case .done:
             session.stalled = nil
             // What was held back for the peer goes next.
-            if let link = session.link, node.ground.peers.isHeld(link.peer) {
+            if let link = session.link, node.context.peers.isHeld(link.peer) {
                 touch(session)
             }
             if session.hasMore {
@@ -236,7 +236,7 @@ extension Server {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         latest = nil
         readAhead -= session.readAhead
-        node.ground.metrics.openConnections = sessions.count
+        node.context.metrics.openConnections = sessions.count
         try? poller.remove(session.connection.descriptor)
         closedTraffic.received &+= session.connection.bytesReceived
         closedTraffic.sent &+= session.connection.bytesSent
@@ -252,7 +252,7 @@ extension Server {
     }
 
     private func cutOff(_ session: Session, _ reason: String) {
-        node.ground.metrics.connectionsCutOff += 1
+        node.context.metrics.connectionsCutOff += 1
         note(
             LogEvent(
                 .warning, "connection-cut-off",

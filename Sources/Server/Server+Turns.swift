@@ -53,7 +53,7 @@ extension Server {
 extension Server {
     /// Another thread reads them, and the session goes on when they are there.
     func read(_ values: [ColdValue], for session: Session) {
-        node.ground.metrics.coldReads += UInt64(values.count)
+        node.context.metrics.coldReads += UInt64(values.count)
         let job = ValueThread.Job(session: session.id, values: values)
         if valueThread?.post(job) != true { goOn(session) }
     }

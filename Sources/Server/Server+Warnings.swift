@@ -5,7 +5,7 @@ import GrepvineEngine
 extension Server {
     /// About how the cluster knows and reaches this node. One that is alone has no such worries.
     func warnOfIdentity(isRemembered: Bool) {
-        let known = node.ground.topology?.members.first { $0.id == node.id }?.name
+        let known = node.context.topology?.members.first { $0.id == node.id }?.name
         if let known, known != configuration.node.name {
             note(
                 LogEvent(

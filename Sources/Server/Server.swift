@@ -359,7 +359,7 @@ public final class GrepvineServer: @unchecked Sendable {
         if nextSweep <= now.instant { sweep() }
         if nextLinkTry <= now.instant { connectLinks() }
         settle()
-        if let page = node.ground.store.takeUpcomingPage() { pageThread.prefault(page) }
+        if let page = node.takeUpcomingPage() { pageThread.prefault(page) }
     }
 
     func ready(_ readiness: Readiness) {

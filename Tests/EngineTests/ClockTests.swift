@@ -16,14 +16,15 @@ struct ClockTests {
         func answer(to number: UInt64) -> Duration? {
             test.change {
                 $0.clocks.onClockReply(
-                    early, to: number, stamp: HybridClock(rawValue: 0), from: peer, &$0.ground)
-                return $0.ground.time.error(of: peer)
+                    early, to: number, stamp: HybridClock(rawValue: 0), from: peer, &$0.context,
+                    &$0.replica)
+                return $0.context.time.error(of: peer)
             }
         }
-        test.change { $0.clocks.ask(of: peer, &$0.ground) }
+        test.change { $0.clocks.ask(of: peer, &$0.context) }
         let first = test.change { $0.clocks.asked[peer]?.last?.number ?? 0 }
         test.advance(.seconds(3))
-        test.change { $0.clocks.ask(of: peer, &$0.ground) }
+        test.change { $0.clocks.ask(of: peer, &$0.context) }
         #expect(answer(to: first) == nil, "too late to tell the time")
         let second = test.change { $0.clocks.asked[peer]?.last?.number ?? 0 }
         #expect(answer(to: second)?.wholeMilliseconds == -3000)

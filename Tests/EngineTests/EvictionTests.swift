@@ -27,8 +27,8 @@ struct EvictionTests {
     private func say(_ key: Key, _ version: Version, from peer: NodeID) -> Bool {
         var bytes: [UInt8] = []
         key.bytes.withUnsafeBytes { EvictionNotice.append($0, version, to: &bytes) }
-        return bytes.withUnsafeBytes {
-            test.node.ground.onLetGo($0, from: peer)
+        return bytes.withUnsafeBytes { bytes in
+            test.node.withReplica { $0.onLetGo(bytes, from: peer, &$1) }
         }
     }
 
@@ -85,7 +85,7 @@ struct EvictionTests {
         #expect(say("k", version(-5), from: test.node.id))
         let old = Record(key: "k", version: version(-9), value: [1])
         let new = Record(key: "k", version: version(-4), value: [2])
-        #expect(test.node.ground.merge(old.encoded(), expected: nil).isRefusal)
+        #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, &$1) }.isRefusal)
         let refused = try #require(copy(old))
         #expect(refused.accepted == 0 && refused.isWhole)
         let notice = refused.decisions.withUnsafeBytes { EvictionNotice.first(of: $0)?.version }
@@ -101,10 +101,12 @@ struct EvictionTests {
         #expect(say("k", version(-5), from: test.node.id))
         let delete = Record.tombstone("k", version(-9))
         #expect(try #require(copy(delete)).accepted == 1)
-        #expect(test.node.ground.merge(delete.encoded(), expected: nil).isRefusal)
+        #expect(test.node.withReplica { $0.merge(delete.encoded(), expected: nil, &$1) }.isRefusal)
         let later = Record.tombstone("k", version(-2))
-        #expect(test.node.ground.merge(later.encoded(), expected: nil) == .accepted)
-        #expect(test.node.ground.merge(later.encoded(), expected: nil) == .accepted)
+        #expect(
+            test.node.withReplica { $0.merge(later.encoded(), expected: nil, &$1) } == .accepted)
+        #expect(
+            test.node.withReplica { $0.merge(later.encoded(), expected: nil, &$1) } == .accepted)
     }
 
     @Test("what was settled after a key went for room is what an owner answers with (E1, T4)")
@@ -112,19 +114,25 @@ struct EvictionTests {
         #expect(say("k", version(-500), from: test.node.id))
         let partition = Partition(of: "k")
         let answer = { [test] in
-            Array("k".utf8).withUnsafeBytes { test.node.ground.answer($0, partition) }
+            Array("k".utf8).withUnsafeBytes {
+                test.node.replica.answer($0, partition, test.node.context)
+            }
         }
         #expect(answer().state == .evicted)
-        test.node.ground.fenceTable.begin(partition, above: version(-5).clock)
+        var horizons = test.node.replica.fenceTable
+        horizons.begin(partition, above: version(-5).clock)
+        test.node.replica.restoreHorizon(horizons.entry(of: partition))
         // Another owner may hold a value from between the two, which was deleted.
         #expect(answer() == .absent(settled: version(-5).clock))
     }
 
     private func copy(_ record: Record) -> MergedCopies? {
-        record.encoded().withUnsafeBytes {
-            test.node.ground.mergeCopies(
-                $0, from: MarkList(Partition(of: record.key), .none),
-                accepts: { _ in true })
+        record.encoded().withUnsafeBytes { bytes in
+            test.node.withReplica {
+                $0.mergeCopies(
+                    bytes, from: MarkList(Partition(of: record.key), .none),
+                    accepts: { _ in true }, &$1)
+            }
         }
     }
 }

@@ -24,9 +24,9 @@ struct ForeignKeyTests {
     init() {
         test = TestNode()
         _ = TestFace(test).call("SET", "k", "mine")
-        test.node.ground.topology = Self.topology(Self.epoch)
-        test.node.ground.isSoleOwner = false
-        test.node.ground.updatePeers()
+        test.node.context.topology = Self.topology(Self.epoch)
+        test.node.context.isSoleOwner = false
+        test.node.context.updatePeers()
         for owner in Self.owners { test.node.handle(.linkUp(owner), at: test.now) }
         _ = sent(.write)
     }

@@ -183,7 +183,7 @@ struct GrepBudgetTests {
         test.node.greps.streams[9] = stream
         test.node.effects = []
         test.change {
-            $0.greps.open(halves, after: nil, tried: GrepTrials(), for: 9, &$0.ground)
+            $0.greps.open(halves, after: nil, tried: GrepTrials(), for: 9, &$0.context)
         }
         let failures = test.node.effects.compactMap { effect -> Failure? in
             guard case .reply(.failure(let failure), _) = effect else { return nil }
@@ -237,7 +237,8 @@ struct GrepBudgetTests {
         let refusals = GrepRefusals(foreign: halves[0], behind: halves[1])
         test.change {
             $0.greps.onGrepBatch(
-                GrepBatchMessage(number: 0, .whole, refusals: refusals), of: 5, &$0.ground)
+                GrepBatchMessage(number: 0, .whole, refusals: refusals), of: 5, &$0.context,
+                $0.replica)
         }
         // Both were asked of this node, which runs as many searches as it may.
         #expect(test.metrics.grep.searchesRefused == 2)

@@ -64,7 +64,8 @@ struct GrepSeenTests {
     }
 
     private static func merge(_ test: TestNode, _ record: Record) {
-        #expect(test.node.ground.merge(record.encoded(), expected: nil) == .accepted)
+        #expect(
+            test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) } == .accepted)
     }
 
     private static func value(_ key: Key, _ seconds: Int64) -> Record {
@@ -79,7 +80,9 @@ struct GrepSeenTests {
         let partition = Partition(of: "k")
         if let record = seen.record { Self.merge(test, record) }
         if let stable = seen.stable {
-            test.node.ground.fenceTable.begin(partition, above: SeenCase.version(stable).clock)
+            var horizons = test.node.replica.fenceTable
+            horizons.begin(partition, above: SeenCase.version(stable).clock)
+            test.node.replica.restoreHorizon(horizons.entry(of: partition))
         }
         let all = PartitionSet(Partition.all)
         let named = [GrepQuery.Seen("k", SeenCase.version(seen.seen))]
@@ -87,7 +90,7 @@ struct GrepSeenTests {
             test.node.greps.refusals(
                 of: GrepOpenMessage(
                     partitions: partitions, after: nil, query: Self.query(named)),
-                test.node.ground)
+                test.node.context, test.node.replica)
         }
         let refused = refusals(all)
         #expect(refused.foreign.isEmpty)

@@ -174,7 +174,7 @@ struct HintTests {
             record: hint.record, partition: hint.partition,
             purpose: .readRepair(ReadRepair(version: hint.version, owner: Self.owner)),
             deadline: test.now.instant)
-        test.change { $0.hints.keep(of: write, for: [$0.id, Self.owner], &$0.ground) }
+        test.change { $0.hints.keep(of: write, for: [$0.id, Self.owner], &$0.context) }
         #expect(test.node.hints.owners == [Self.owner])
         #expect(test.node.pendingWork.hints == 1)
     }

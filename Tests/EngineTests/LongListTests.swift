@@ -82,7 +82,7 @@ struct LongListTests {
         #expect(face.complete(["LLEN", "queue"]) == ":10000\r\n")
         let key = Key("queue")
         let partition = Partition(of: key)
-        #expect(face.test.node.ground.valueLength(of: key, partition) < 60_000)
+        #expect(face.test.node.replica.valueLength(of: key, partition) < 60_000)
         for _ in 0..<10_000 { #expect(face.complete(["RPOP", "queue"]) == "$99\r\n\(job)\r\n") }
         #expect(face.complete(["RPOP", "queue"]) == "$-1\r\n")
         #expect(face.test.pieces == 0)
@@ -131,10 +131,10 @@ extension TestFace {
 }
 
 extension TestNode {
-    var pieces: Int { node.ground.store.pieces }
+    var pieces: Int { node.replica.store.pieces }
 
     /// Bytes of all records that were ever stored, as long as nothing is cleaned.
     fileprivate var written: Int {
-        node.ground.store.statistics.liveBytes + node.ground.store.statistics.deadBytes
+        node.replica.store.statistics.liveBytes + node.replica.store.statistics.deadBytes
     }
 }

@@ -131,7 +131,7 @@ struct LongTableTests {
         }
         let key = Key("board")
         let partition = Partition(of: key)
-        #expect(face.test.node.ground.valueLength(of: key, partition) < 80_000)
+        #expect(face.test.node.replica.valueLength(of: key, partition) < 80_000)
         #expect(face.complete(["ZCARD", "board"]) == ":20000\r\n")
         #expect(face.complete(["ZSCORE", "board", "player:19999"]).contains("459"))
         let count = face.test.pieces
@@ -153,7 +153,7 @@ struct LongTableTests {
         #expect(face.complete(["XLEN", "log"]) == ":20000\r\n")
         let key = Key("log")
         let partition = Partition(of: key)
-        #expect(face.test.node.ground.valueLength(of: key, partition) < 20_000)
+        #expect(face.test.node.replica.valueLength(of: key, partition) < 20_000)
         let count = face.test.pieces
         #expect(count > 100)
         _ = face.complete(["XADD", "log", "MAXLEN", "1000", "*", "a", "b"])

@@ -21,11 +21,11 @@ struct MissedWritesTests {
                 id: NodeID(high: UInt64(number), low: 1), name: "n\(number)",
                 address: Address(host: "h\(number)", port: 1), bootEpoch: 7)
         }
-        test.node.ground.topology = Topology(
+        test.node.context.topology = Topology(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
             members: members,
             ownerTable: (0..<Partition.count).flatMap { _ in [0, 1, 2] as [UInt16] })
-        test.node.ground.isSoleOwner = false
+        test.node.context.isSoleOwner = false
         return test
     }
 
@@ -62,17 +62,17 @@ struct MissedWritesTests {
     @Test("may be any while a majority of the other owners is out of sight")
     func isolated() {
         let test = Self.member()
-        test.node.ground.updatePeers()
+        test.node.context.updatePeers()
         let others = (2...3).map { NodeID(high: UInt64($0), low: 1) }
         for other in others { test.node.handle(.linkUp(other), at: test.now) }
         test.advance(.milliseconds(300))
-        #expect(test.node.ground.missed.count == 0)
+        #expect(test.node.replica.partitions.behindCount == 0)
         test.node.handle(.linkDown(others[0]), at: test.now)
         test.advance(.seconds(2))
-        #expect(test.node.ground.missed.count == 0, "two of three are a quorum")
+        #expect(test.node.replica.partitions.behindCount == 0, "two of three are a quorum")
         test.node.handle(.linkDown(others[1]), at: test.now)
         test.advance(.seconds(2))
-        #expect(test.node.ground.missed.count == Partition.count)
+        #expect(test.node.replica.partitions.behindCount == Partition.count)
     }
 
     @Test("may be any once a node stood still, whoever notices first")
@@ -84,7 +84,7 @@ struct MissedWritesTests {
                 now = Moment(instant: now.instant + time, wall: now.wall + time)
                 if isRuntime { _ = test.node.moment(now) }
                 test.node.handle(.wake, at: now)
-                return test.node.ground.missed.count
+                return test.node.replica.partitions.behindCount
             }
             #expect(missed(after: .milliseconds(400)) == 0)
             #expect(missed(after: .milliseconds(600)) == Partition.count)

@@ -55,12 +55,12 @@ struct OrdinaryWorkTests {
         _ = trio.call([["SET", "k", "old"], ["SET", "l", "same"]])
         let key = Key("k")
         trio.nodes[ahead].change { node in
-            let version = node.ground.clock.next(at: node.ground.now.wall)
             key.bytes.withUnsafeBytes { bytes in
-                let hash = node.ground.store.hash(of: bytes, partition: Partition(of: key))
+                let hash = node.replica.store.hash(of: bytes, partition: Partition(of: key))
                 let value = Array("newer".utf8)
                 value.withUnsafeBytes {
-                    _ = node.ground.store.merge(key: bytes, hash: hash, version: version, value: $0)
+                    _ = node.replica.mergeAsSoleOwner(
+                        bytes, hash, value: $0, expiry: nil, &node.context)
                 }
             }
         }
@@ -181,7 +181,7 @@ struct OrdinaryWorkTests {
     func lifetime(command: String) {
         _ = trio.face.send(TestFace.command(command.split(separator: " ").map(String.init)))
         _ = trio.exchange()
-        let plain = trio.nodes[0].node.ground.plainReplies.replies.count
+        let plain = trio.nodes[0].node.context.replies.plain.replies.count
         #expect(plain == 1 && trio.face.proceed() == "+OK\r\n")
         #expect(trio.call([["PTTL", "k"], ["GET", "k"]]).reply == ":90000\r\n$1\r\nv\r\n")
     }

@@ -14,9 +14,9 @@ struct RepairPacingTests {
     init() {
         trio.nodes[0].change { node in
             for number in 0..<count {
-                let version = node.ground.clock.next(at: node.ground.now.wall)
+                let version = node.context.clock.next(at: node.context.now.wall)
                 let record = Record(key: Key("k\(number)"), version: version, value: [1])
-                _ = node.ground.merge(record.encoded(), expected: nil)
+                _ = node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
             }
         }
         for test in trio.nodes.dropFirst() { test.node.repair.pairs = [:] }

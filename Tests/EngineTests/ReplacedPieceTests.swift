@@ -21,7 +21,7 @@ struct ReplacedPieceTests {
         let change = WaitingOperation(
             operation: Operation(["hset", "f7", "new"].map { Array($0.utf8) }), asker: .none,
             deadline: other.now.instant + .seconds(5))
-        other.change { $0.operations.lead(change, on: Key("h"), &$0.ground) }
+        other.change { $0.operations.lead(change, on: Key("h"), &$0.context, &$0.replica) }
         other.node.endGathering()
         _ = trio.exchange()
         #expect(reader.proceed() == "")

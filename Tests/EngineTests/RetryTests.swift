@@ -73,7 +73,7 @@ struct RetryTests {
         // What is stored comes from a clock that is a little ahead.
         let ahead = Version(clock: HybridClock(TestNode.start + .milliseconds(400)), origin: 9)
         let record = Record(key: "k", version: ahead, value: [1])
-        _ = test.node.ground.merge(record.encoded(), expected: nil)
+        _ = test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
         _ = set([2], .after(.seconds(5)), retrying: nil)
         guard case .entry(let entry?)? = ask(.get("k", .quorum)) else {
             Issue.record("\(test.effects)")
@@ -85,7 +85,7 @@ struct RetryTests {
 
     @Test("a lifetime counts from the present when all stamps are ahead of it")
     func stampsAhead() {
-        test.node.ground.clock.follow(HybridClock(TestNode.start + .seconds(3600)))
+        test.node.context.clock.follow(HybridClock(TestNode.start + .seconds(3600)))
         _ = set([1], .after(.seconds(60)), retrying: nil)
         guard case .entry(let entry?)? = ask(.get("k", .quorum)) else {
             Issue.record("\(test.effects)")

@@ -49,7 +49,7 @@ struct SingleNodeTests {
     @Test("origins of two starts differ, and so do those of two nodes (V2)")
     func origins() {
         let ids = [NodeID(high: 1, low: 1), NodeID(high: 1, low: 2), NodeID(high: 2, low: 1)]
-        let origins = ids.flatMap { id in (UInt64(1)...500).map { Ground.origin(id, $0) } }
+        let origins = ids.flatMap { id in (UInt64(1)...500).map { NodeContext.origin(id, $0) } }
         #expect(Set(origins).count == 1500)
     }
 
@@ -64,7 +64,7 @@ struct SingleNodeTests {
             Hello(role: .node, cluster: "apples", clusterID: other, node: other, name: "stray"),
         ]
         for hello in refused {
-            guard case .failure(let error) = test.node.ground.greet(hello, from: "x") else {
+            guard case .failure(let error) = test.node.greet(hello, from: "x") else {
                 Issue.record("\(hello) was let in")
                 continue
             }
@@ -77,7 +77,7 @@ struct SingleNodeTests {
             Hello(role: .node, cluster: "apples", node: other, name: "n2"),
         ]
         for hello in welcome {
-            guard case .success = test.node.ground.greet(hello, from: "x") else {
+            guard case .success = test.node.greet(hello, from: "x") else {
                 Issue.record("\(hello) was refused")
                 continue
             }

@@ -23,11 +23,11 @@ struct StackTests {
             let members = [test.node.id, other].map { id in
                 Member(id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1))
             }
-            test.node.ground.topology = Topology(
+            test.node.context.topology = Topology(
                 cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
                 members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
-            test.node.ground.isSoleOwner = false
-            test.node.ground.updatePeers()
+            test.node.context.isSoleOwner = false
+            test.node.context.updatePeers()
             test.node.handle(.linkUp(other), at: test.now)
             _ = sent()
         }
@@ -109,7 +109,7 @@ struct StackTests {
             let record = Record(
                 key: "k", version: Version(clock: HybridClock(TestNode.start), origin: 5),
                 value: [7])
-            _ = pair.test.node.ground.merge(record.encoded(), expected: nil)
+            _ = pair.test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
             for number in 0..<Self.count { pair.ask(.get("k", .quorum), number) }
             let absent = ReadReplyMessage(.absent()).encoded()
             for question in pair.sent() where question.kind == .read {

@@ -55,11 +55,11 @@ struct WaitingTests {
     func nothingKept(areOthersRecovering: Bool) throws {
         let test = try Self.member(of: 3, bootEpoch: 6)
         for number in 2...3 { test.node.handle(.linkUp(Self.id(number)), at: test.now) }
-        for _ in 0..<200 where test.node.ground.unsynced > 0 {
+        for _ in 0..<200 where test.node.replica.unsynced > 0 {
             for _ in 0..<40 { Self.answerPulls(of: test, isRecovering: areOthersRecovering) }
             test.advance(.milliseconds(100))
         }
-        #expect(test.node.ground.unsynced == 0)
+        #expect(test.node.replica.unsynced == 0)
         let event = Self.logged(test).first { $0.name == "recovery-finished" }
         #expect(event?.level == (areOthersRecovering ? .warning : .info))
         #expect(event?.fields.first == .init(name: "documents", value: 0))
@@ -71,7 +71,7 @@ struct WaitingTests {
         let test = try Self.member(of: 3, bootEpoch: 7)
         test.node.effects = []
         for _ in 0..<130 {
-            test.node.ground.warn(of: Trouble(peer: Self.id(2), name: "peer-slow"))
+            test.node.context.warn(of: Trouble(peer: Self.id(2), name: "peer-slow"))
             test.advance(.seconds(1))
         }
         let lines = Self.logged(test).filter { $0.name == "peer-slow" }

@@ -33,11 +33,11 @@ struct BackpressureTests {
         let members = [test.node.id, Self.other].map { id in
             Member(id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1))
         }
-        test.node.ground.topology = Topology(
+        test.node.context.topology = Topology(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 2,
             members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
-        test.node.ground.isSoleOwner = false
-        test.node.ground.updatePeers()
+        test.node.context.isSoleOwner = false
+        test.node.context.updatePeers()
         test.node.handle(.linkUp(Self.other), at: test.now)
         _ = questions(.read)
     }

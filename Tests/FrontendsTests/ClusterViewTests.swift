@@ -31,14 +31,14 @@ final class AskedCluster {
                 address: Address(host: "10.0.0.\(index + 1)", port: 7946),
                 respPort: UInt16(7001 + index))
         }
-        test.node.ground.topology = Topology(
+        test.node.context.topology = Topology(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: replicas,
             members: members,
             ownerTable: (0..<Partition.count).flatMap { partition in
                 (0..<replicas).map { UInt16((partition / 64 + $0) % 3) }
             })
-        test.node.ground.isSoleOwner = false
-        test.node.ground.updatePeers()
+        test.node.context.isSoleOwner = false
+        test.node.context.updatePeers()
         for index in 1...2 {
             start(index, at: "10.0.0.\(index + 1)", respPort: UInt16(7001 + index))
         }

@@ -11,7 +11,7 @@ struct PublishingTests {
 
     private func publish(_ text: String, to channel: String) {
         face.test.change {
-            $0.publishing.publish(Array(text.utf8), to: Array(channel.utf8), nil, &$0.ground)
+            $0.publishing.publish(Array(text.utf8), to: Array(channel.utf8), nil, &$0.context)
         }
     }
 
@@ -110,12 +110,12 @@ struct PublishingTests {
         #expect(face.call("CLIENT", "TRACKING", "ON").hasPrefix("-ERR"))
         _ = face.call("HELLO", "3")
         #expect(face.call("CLIENT", "TRACKING", "ON") == "+OK\r\n")
-        face.test.change { $0.publishing.invalidateCaches(&$0.ground) }
+        face.test.change { $0.publishing.invalidateCaches(&$0.context) }
         #expect(face.proceed() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
         #expect(face.call("CLIENT", "TRACKING", "OFF") == "+OK\r\n")
         face.test.node.now = Moment(
             instant: face.test.now.instant + .seconds(1), wall: face.test.now.wall)
-        face.test.change { $0.publishing.invalidateCaches(&$0.ground) }
+        face.test.change { $0.publishing.invalidateCaches(&$0.context) }
         #expect(face.proceed() == "")
     }
 }

@@ -30,7 +30,7 @@ final class TestNode {
             state: PersistentState(id: id, bootEpoch: 7), seed: 42, now: now)
     }
 
-    /// Has a part of the node do something with its ground, and the others what follows from it.
+    /// Has a part of the node do something with its context, and the others what follows from it.
     func change<Result>(_ body: (inout Node) -> Result) -> Result {
         defer { node.passOn() }
         return body(&node)
@@ -91,7 +91,7 @@ final class TestNode {
 
     /// Another member tells it the time.
     func learnTime() {
-        node.ground.time.learn(
+        node.context.time.learn(
             ClusterTime.Reading(wall: now.wall, believed: now.wall), of: NodeID(high: 2, low: 1),
             asked: now.instant, at: now.instant)
     }
@@ -148,12 +148,12 @@ final class TestFace {
     }
 
     private func deliver() {
-        while !test.node.ground.isSettled {
+        while !test.node.context.isSettled {
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects { carryOut(effect) }
             var replies = PlainReplies()
-            swap(&replies, &test.node.ground.plainReplies)
+            swap(&replies, &test.node.context.replies.plain)
             for reply in replies.replies {
                 session.deliver(reply, of: replies, node: &test.node, output: &output)
             }

@@ -26,13 +26,13 @@ final class Trio {
                 bootEpoch: 7)
         }
         for test in nodes {
-            test.node.ground.topology = Topology(
+            test.node.context.topology = Topology(
                 cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: owners,
                 members: members,
                 ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
-            test.node.ground.isSoleOwner = false
-            test.node.ground.updatePeers()
-            test.node.ground.store.rememberPast(after: HybridClock(rawValue: 0))
+            test.node.context.isSoleOwner = false
+            test.node.context.updatePeers()
+            test.node.replica.remember(after: HybridClock(rawValue: 0))
             for id in Self.ids where id != test.node.id {
                 test.node.handle(
                     .linkUp(id, protocolVersion: ProtocolVersion.sendsValues), at: test.now)

@@ -108,7 +108,7 @@ struct GrepSeenScriptTests {
             key: "k", version: try #require(script.version(script.owners[1])), contentType: .text,
             value: Array("new needle".utf8))
         script.simulator.drive(owner) { node, _ in
-            _ = node.ground.merge(record.encoded(), expected: nil)
+            _ = node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
         }
         script.pass(1_000)
         guard case .grep(let grep) = script.simulator.calls[number].purpose else { return }

@@ -72,7 +72,7 @@ struct OperationScriptTests {
     private static func leader(_ script: KeyScript) throws -> Int {
         try #require(
             script.node(script.other) { node in
-                node.operations.leader(of: Partition(of: "k"), node.ground)
+                node.operations.leader(of: Partition(of: "k"), node.context, node.replica)
             }.flatMap { id in script.simulator.machines.firstIndex { $0.id == id } })
     }
 

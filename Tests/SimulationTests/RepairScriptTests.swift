@@ -125,12 +125,12 @@ struct RepairScriptTests {
         script.simulator.network.heal()
         script.cut(off: script.owners[1])
         script.simulator.drive(damaged) { node, _ in
-            node.repair.scrub(Partition(of: "k"), &node.ground)
+            node.repair.scrub(Partition(of: "k"), &node.context, &node.replica)
             node.passOn()
         }
         script.pass(2_000)
         #expect(script.version(damaged) == nil)
-        #expect(script.node(damaged) { $0.ground.unsynced } == 1)
+        #expect(script.node(damaged) { $0.replica.unsynced } == 1)
         script.call(.get, at: missed)
         script.pass(9_000)
         #expect(script.simulator.checker.succeeded == 1, "no quorum is better than a wrong answer")

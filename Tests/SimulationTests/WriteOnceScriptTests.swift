@@ -83,14 +83,14 @@ struct WriteOnceScriptTests {
         let machine = script.simulator.machines[script.owners[0]]
         // It believes its clock, as if nobody had told it the time.
         machine.setClock(ahead: .seconds(3600))
-        machine.process?.node.ground.time = ClusterTime(
+        machine.process?.node.context.time = ClusterTime(
             at: Moment(
                 instant: Instant(nanoseconds: script.simulator.now),
                 wall: script.simulator.wall + .seconds(3600)))
-        machine.process?.node.ground.isSoleOwner = true
+        machine.process?.node.context.isSoleOwner = true
         script.call(Self.old, at: script.owners[0])
         script.pass(30)
-        machine.process?.node.ground.isSoleOwner = false
+        machine.process?.node.context.isSoleOwner = false
         for owner in script.owners { #expect(script.version(owner) == nil) }
         script.call(Self.new, at: script.owners[1])
         script.pass(3_000)

@@ -6,7 +6,7 @@ struct ClockMessage: EmptyMessage {
     static let kind = PeerKind.clock
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.clocks.onClock(envelope.request, to: envelope.sender, &node.ground)
+        node.clocks.onClock(envelope.request, to: envelope.sender, &node.context)
     }
 }
 
@@ -38,6 +38,6 @@ struct ClockReplyMessage: DecodedMessage, Equatable {
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.clocks.onClockReply(
             self, to: envelope.request, stamp: HybridClock(rawValue: envelope.header.clock),
-            from: envelope.sender, &node.ground)
+            from: envelope.sender, &node.context, &node.replica)
     }
 }

@@ -20,23 +20,23 @@ extension Clocks {
     private static let mostAsked = 8
 
     /// Asks for the time of one peer, or of all when the last time is a while ago.
-    mutating func compare(_ ground: inout Ground) {
-        guard next <= ground.now.instant else { return }
-        next = ground.now.instant + Self.clockInterval
-        ground.time.members = ground.topology?.members.count ?? 0
-        ground.time.forget { ground.peers[$0] == nil }
-        for peer in ground.peers.all where peer.isLinked { ask(of: peer.id, &ground) }
-        ground.time.look(at: ground.now.instant)
-        if ground.endWaitForTime() { ground.events.append(.metadata) }
-        tell(&ground)
-        renewBootEpoch(&ground)
+    mutating func compare(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard next <= context.now.instant else { return }
+        next = context.now.instant + Self.clockInterval
+        context.time.members = context.topology?.members.count ?? 0
+        context.time.forget { context.peers[$0] == nil }
+        for peer in context.peers.all where peer.isLinked { ask(of: peer.id, &context) }
+        context.time.look(at: context.now.instant)
+        if replica.endWaitForTime(context) { context.events.append(.metadata) }
+        tell(&context)
+        renewBootEpoch(&context)
     }
 
-    mutating func ask(of peer: NodeID, _ ground: inout Ground) {
-        let number = ground.nextID()
+    mutating func ask(of peer: NodeID, _ context: inout NodeContext) {
+        let number = context.nextID()
         asked[peer] =
-            (asked[peer] ?? []).suffix(Self.mostAsked - 1) + [(number, ground.now.instant)]
-        _ = ground.send(ClockMessage(), number, to: peer)
+            (asked[peer] ?? []).suffix(Self.mostAsked - 1) + [(number, context.now.instant)]
+        _ = context.send(ClockMessage(), number, to: peer)
     }
 
     /// The peer has let questions wait for so long: nothing comes through, whatever the connection
@@ -45,41 +45,41 @@ extension Clocks {
         asked[peer]?.first.map { now - $0.at > span } ?? false
     }
 
-    mutating func onClock(_ request: UInt64, to peer: NodeID, _ ground: inout Ground) {
-        let message = ClockReplyMessage(ground.time.reading(at: ground.now.instant))
-        _ = ground.send(message, request, to: peer)
+    mutating func onClock(_ request: UInt64, to peer: NodeID, _ context: inout NodeContext) {
+        let message = ClockReplyMessage(context.time.reading(at: context.now.instant))
+        _ = context.send(message, request, to: peer)
     }
 
     mutating func onClockReply(
         _ message: ClockReplyMessage, to number: UInt64, stamp: HybridClock, from peer: NodeID,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let place = self.asked[peer]?.firstIndex(where: { $0.number == number }),
             let asked = self.asked[peer]?[place]
         else { return }
         self.asked[peer]?.removeFirst(place + 1)
         // Stamps of a cluster whose clocks were all ahead are legal, and stay above its time.
-        if !ground.time.isKnown, message.reading.believed != nil { ground.clock.follow(stamp) }
-        ground.time.learn(message.reading, of: peer, asked: asked.at, at: ground.now.instant)
-        if ground.endWaitForTime() { ground.events.append(.metadata) }
+        if !context.time.isKnown, message.reading.believed != nil { context.clock.follow(stamp) }
+        context.time.learn(message.reading, of: peer, asked: asked.at, at: context.now.instant)
+        if replica.endWaitForTime(context) { context.events.append(.metadata) }
     }
 
     /// Says whose clock is wrong, by how much, and what to do: once a minute.
-    private mutating func tell(_ ground: inout Ground) {
-        guard nextWarning <= ground.now.instant, ground.time.isKnown else { return }
+    private mutating func tell(_ context: inout NodeContext) {
+        guard nextWarning <= context.now.instant, context.time.isKnown else { return }
         var wrong: [(name: String, error: Duration)] = []
-        if ground.time.error.isWrongClock {
-            wrong.append((ground.configuration.name, ground.time.error))
+        if context.time.error.isWrongClock {
+            wrong.append((context.configuration.name, context.time.error))
         }
-        for peer in ground.peers.all {
-            guard let error = ground.time.error(of: peer.id), error.isWrongClock
+        for peer in context.peers.all {
+            guard let error = context.time.error(of: peer.id), error.isWrongClock
             else { continue }
             wrong.append((peer.name, error))
         }
         guard !wrong.isEmpty else { return }
-        nextWarning = ground.now.instant + .seconds(60)
+        nextWarning = context.now.instant + .seconds(60)
         for (name, error) in wrong {
-            ground.log(
+            context.log(
                 .warning, "clock-wrong",
                 [
                     "member": .text(name), "milliseconds": .count(Int(error.wholeMilliseconds)),
@@ -94,19 +94,19 @@ extension Clocks {
 
     /// A start with a clock that was days ahead leaves a boot epoch that nobody believes. Once this
     /// node knows better it takes one of now.
-    private mutating func renewBootEpoch(_ ground: inout Ground) {
-        guard ground.bootEpoch > ground.latestBootEpoch else { return }
-        let earlier = ground.bootEpoch
-        ground.bootEpoch = UInt64(max(1, ground.now.wall.milliseconds))
-        ground.clock.rename(origin: Ground.origin(ground.id, ground.bootEpoch))
-        ground.persist()
-        ground.log(
+    private mutating func renewBootEpoch(_ context: inout NodeContext) {
+        guard context.bootEpoch > context.latestBootEpoch else { return }
+        let earlier = context.bootEpoch
+        context.bootEpoch = UInt64(max(1, context.now.wall.milliseconds))
+        context.clock.rename(origin: NodeContext.origin(context.id, context.bootEpoch))
+        context.persist()
+        context.log(
             .warning, "boot-epoch-renewed",
             [
                 "earlier": .count(Int(clamping: earlier)),
-                "bootEpoch": .count(Int(clamping: ground.bootEpoch)),
+                "bootEpoch": .count(Int(clamping: context.bootEpoch)),
             ])
-        ground.gossip.adopt(bootEpoch: ground.bootEpoch, now: ground.now.instant)
+        context.gossip.adopt(bootEpoch: context.bootEpoch, now: context.now.instant)
     }
 }
 

@@ -11,13 +11,13 @@ package enum Serving: Int, Comparable {
     package static func < (left: Serving, right: Serving) -> Bool { left.rawValue < right.rawValue }
 }
 
-extension Ground {
+extension NodeContext {
     /// The node that clients are sent to with keys of the partition; nil when no owner can be
     /// reached.
-    package func master(of partition: Partition) -> NodeID? {
+    package func master(of partition: Partition, _ replica: borrowing LocalReplica) -> NodeID? {
         var best: (id: NodeID, standing: Serving)?
         for owner in topology?.owners(of: partition) ?? [] {
-            let standing = standing(of: owner)
+            let standing = standing(of: owner, replica)
             if standing == .whole { return owner }
             if standing < best?.standing ?? .away { best = (owner, standing) }
         }
@@ -25,8 +25,8 @@ extension Ground {
     }
 
     /// A member without a Redis port is away to those who ask for one.
-    package func standing(of member: NodeID) -> Serving {
-        if member == id { return unsynced == 0 ? .whole : .filling }
+    package func standing(of member: NodeID, _ replica: borrowing LocalReplica) -> Serving {
+        if member == id { return replica.unsynced == 0 ? .whole : .filling }
         guard isReachable(member), let seen = gossip.member(member),
             seen.metadataVersion == 0 || seen.metadata.respPort > 0
         else { return .away }

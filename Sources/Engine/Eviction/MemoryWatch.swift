@@ -13,24 +13,24 @@ struct MemoryWatch {
     private var told: UInt64 = 0
 
     /// One line a minute while writes are refused for want of memory.
-    mutating func watch(_ ground: inout Ground) {
-        let refused = ground.store.refusals
-        let hasNoRoom = ground.store.isFull && ground.limits.eviction == .noeviction
+    mutating func watch(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        let refused = replica.store.refusals
+        let hasNoRoom = replica.store.isFull && context.limits.eviction == .noeviction
         if refused > self.refused || hasNoRoom {
-            fullUntil = ground.now.instant + .seconds(10)
+            fullUntil = context.now.instant + .seconds(10)
         }
         self.refused = refused
-        isFull = ground.now.instant < fullUntil
-        guard isFull, again <= ground.now.instant else { return }
-        ground.log(
+        isFull = context.now.instant < fullUntil
+        guard isFull, again <= context.now.instant else { return }
+        context.log(
             .warning, "memory-full",
             [
-                "used": .count(ground.store.usedBytes), "room": .count(ground.store.room ?? 0),
-                "limit": .count(ground.limits.memory ?? 0),
-                "eviction": .text(ground.limits.eviction.rawValue),
+                "used": .count(replica.store.usedBytes), "room": .count(replica.store.room ?? 0),
+                "limit": .count(context.limits.memory ?? 0),
+                "eviction": .text(context.limits.eviction.rawValue),
                 "refused": .count(refused - told), "hint": .text(Self.hint),
             ])
-        again = ground.now.instant + .seconds(60)
+        again = context.now.instant + .seconds(60)
         told = refused
     }
 
@@ -41,10 +41,10 @@ struct MemoryWatch {
 extension Node {
     /// What is wrong with a node that serves all the same.
     package var complaint: String? {
-        if let refusal = ground.metrics.disk?.refusal {
+        if let refusal = context.metrics.disk?.refusal {
             return "the disk takes no more, writes are refused and reads go on: \(refusal)"
         }
-        if let disk = ground.metrics.disk, disk.free < disk.largest {
+        if let disk = context.metrics.disk, disk.free < disk.largest {
             return
                 "the disk is nearly full: \(disk.free) bytes are left, and then writes are refused"
         }

@@ -7,7 +7,7 @@ struct WatermarkMessage: EmptyMessage {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         let reply = WatermarkReplyMessage(node.watermark)
-        _ = node.ground.send(reply, envelope.request, to: envelope.sender)
+        _ = node.context.send(reply, envelope.request, to: envelope.sender)
     }
 }
 
@@ -31,7 +31,8 @@ struct WatermarkReplyMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.fences.onWatermarkReply(self, envelope.request, from: envelope.sender, &node.ground)
+        node.fences.onWatermarkReply(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -63,7 +64,8 @@ struct PrepareMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.fences.onPrepare(self, envelope.request, from: envelope.sender, &node.ground)
+        node.fences.onPrepare(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -95,7 +97,8 @@ struct PreparedMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.fences.onPrepared(self, envelope.request, from: envelope.sender, &node.ground)
+        node.fences.onPrepared(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -116,7 +119,7 @@ struct SettledMessage: DecodedMessage {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.ground.settle(round.partition, upTo: round.limit)
+        node.replica.settle(round.partition, upTo: round.limit, &node.context)
     }
 }
 

@@ -71,16 +71,16 @@ extension MetricsReport {
 extension Node {
     /// How long the purging of the partition that waits longest has been due.
     func oldestFence() -> Duration {
-        var oldest = ground.now.wall
-        for partition in ground.topology?.partitions(ownedBy: ground.id) ?? [] {
-            guard let earliest = ground.store.earliestPurge(in: partition) else { continue }
-            oldest = min(oldest, max(earliest, ground.fenceTable[partition].stable).wall)
+        var oldest = context.now.wall
+        for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
+            guard let earliest = replica.store.earliestPurge(in: partition) else { continue }
+            oldest = min(oldest, max(earliest, replica.fenceTable[partition].stable).wall)
         }
-        return ground.now.wall - oldest
+        return context.now.wall - oldest
     }
 
     /// What is stamped up to here was the same on all owners once (T4).
     package func stablePoint(of partition: Partition) -> HybridClock {
-        ground.fenceTable[partition].stable
+        replica.fenceTable[partition].stable
     }
 }

@@ -9,42 +9,46 @@ extension Fences {
     /// Looks for partitions that this node leads and that hold something to purge: from time to
     /// time, and as often as it takes when tombstones take too much memory.
     /// True when it is time for `survey`.
-    mutating func isSurveyDue(_ ground: inout Ground) -> Bool {
-        crowding = tombstoneCrowding(ground)
-        noteAbsences(&ground)
+    mutating func isSurveyDue(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> Bool
+    {
+        crowding = tombstoneCrowding(context, replica)
+        noteAbsences(&context)
         if let deadline = survey?.deadline {
-            if deadline <= ground.now.instant { survey = nil }
+            if deadline <= context.now.instant { survey = nil }
             return false
         }
-        let isEarly = crowding > .none && nextEarlySurvey <= ground.now.instant
-        guard isEarly || nextSurvey <= ground.now.instant, underWay == 0 else {
+        let isEarly = crowding > .none && nextEarlySurvey <= context.now.instant
+        guard isEarly || nextSurvey <= context.now.instant, underWay == 0 else {
             return false
         }
-        nextSurvey = ground.now.instant + ground.configuration.repair.purge
-        nextEarlySurvey = ground.now.instant + ground.configuration.repair.settling
+        nextSurvey = context.now.instant + context.configuration.repair.purge
+        nextEarlySurvey = context.now.instant + context.configuration.repair.settling
         return true
     }
 
     /// A fence that keeps its distance from the oldest write that may be under way, and from the
     /// present: stamps may be ahead of the time, and a value has expired only by time. A write that
     /// comes behind it all the same is stamped anew, so that the distance is a courtesy.
-    private func limit(_ watermark: HybridClock, _ ground: borrowing Ground) -> HybridClock {
-        let repair = ground.configuration.repair
+    private func limit(_ watermark: HybridClock, _ context: borrowing NodeContext) -> HybridClock {
+        let repair = context.configuration.repair
         let margin =
             crowding == .none
             ? repair.purgeMargin : min(repair.purgeMargin, repair.earlyPurgeMargin)
-        return HybridClock(min(watermark.wall, ground.now.wall) + (.zero - margin))
+        return HybridClock(min(watermark.wall, context.now.wall) + (.zero - margin))
     }
 
     /// Partitions whose rounds this node leads, with a tombstone that a fence there would free.
     private func ledPartitions(
-        below limit: HybridClock, _ ground: borrowing Ground
+        below limit: HybridClock, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> [Partition] {
         Partition.all.filter { partition in
-            guard let earliest = ground.store.earliestPurge(in: partition), earliest <= limit else {
+            guard let earliest = replica.store.earliestPurge(in: partition), earliest <= limit
+            else {
                 return false
             }
-            return participants(of: partition, ground) != nil
+            return participants(of: partition, context) != nil
         }
     }
 
@@ -52,45 +56,51 @@ extension Fences {
     /// those that are left out: what they send later is stopped by the fence.
     ///
     /// - Parameter watermark: below it no write of this node is under way.
-    mutating func survey(from watermark: HybridClock, _ ground: inout Ground) {
-        guard !ledPartitions(below: limit(watermark, ground), ground).isEmpty else { return }
+    mutating func survey(
+        from watermark: HybridClock, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard !ledPartitions(below: limit(watermark, context), context, replica).isEmpty else {
+            return
+        }
         let others =
-            ground.topology?.members.map(\.id).filter {
-                $0 != ground.id && isAlive($0, ground) && !leftOut.contains($0)
+            context.topology?.members.map(\.id).filter {
+                $0 != context.id && isAlive($0, context) && !leftOut.contains($0)
             } ?? []
-        guard others.allSatisfy({ ground.isReachable($0) }) else { return }
-        let request = ground.nextID()
+        guard others.allSatisfy({ context.isReachable($0) }) else { return }
+        let request = context.nextID()
         survey = Survey(
             request: request, waiting: Set(others), lowest: watermark,
-            deadline: ground.now.instant + ground.timeouts.operation)
+            deadline: context.now.instant + context.timeouts.operation)
         for other in others {
-            _ = ground.send(WatermarkMessage(), request, to: other)
+            _ = context.send(WatermarkMessage(), request, to: other)
         }
-        considerSurvey(&ground)
+        considerSurvey(&context, &replica)
     }
 
-    private func isAlive(_ member: NodeID, _ ground: borrowing Ground) -> Bool {
-        let liveness = ground.gossip.member(member)?.liveness
+    private func isAlive(_ member: NodeID, _ context: borrowing NodeContext) -> Bool {
+        let liveness = context.gossip.member(member)?.liveness
         return liveness == .alive || liveness == .suspect
     }
 
     mutating func onWatermarkReply(
         _ message: WatermarkReplyMessage, _ request: UInt64, from peer: NodeID,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var survey, survey.request == request,
             survey.waiting.remove(peer) != nil
         else { return }
         survey.lowest = min(survey.lowest, message.watermark)
         self.survey = survey
-        considerSurvey(&ground)
+        considerSurvey(&context, &replica)
     }
 
-    private mutating func considerSurvey(_ ground: inout Ground) {
+    private mutating func considerSurvey(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard let survey, survey.waiting.isEmpty else { return }
         self.survey = nil
-        limit = limit(survey.lowest, ground)
-        queue = ledPartitions(below: limit, ground).reversed()
-        startRounds(&ground)
+        limit = limit(survey.lowest, context)
+        queue = ledPartitions(below: limit, context, replica).reversed()
+        startRounds(&context, &replica)
     }
 }

@@ -17,7 +17,8 @@ struct FlushMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.flushes.onFlush(self, envelope.request, from: envelope.sender, &node.ground)
+        node.flushes.onFlush(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -26,6 +27,7 @@ struct FlushReplyMessage: EmptyMessage {
     static let kind = PeerKind.flushReply
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.flushes.onFlushReply(envelope.request, from: envelope.sender, &node.ground)
+        node.flushes.onFlushReply(
+            envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }

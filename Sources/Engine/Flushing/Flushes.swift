@@ -19,32 +19,34 @@ struct Flush {
 struct Flushes {
     private var table: [UInt64: Flush] = [:]
 
-    mutating func begin(_ request: RequestID, _ ground: inout Ground) {
-        guard let topology = ground.topology, ground.knowsTime(request) else { return }
+    mutating func begin(
+        _ request: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let topology = context.topology, context.knowsTime(request) else { return }
         let members = topology.members.map(\.id)
-        let others = Set(members.filter { $0 != ground.id && ground.isReachable($0) })
+        let others = Set(members.filter { $0 != context.id && context.isReachable($0) })
         let flush = Flush(
-            request: request, waiting: others, done: [ground.id],
-            deadline: ground.now.instant + ground.timeouts.operation)
-        let number = ground.nextID()
+            request: request, waiting: others, done: [context.id],
+            deadline: context.now.instant + context.timeouts.operation)
+        let number = context.nextID()
         table[number] = flush
-        ground.deadlines.add(.flush(number), due: ground.now.instant + ground.timeouts.retry)
-        guard covers(others.union([ground.id]), ground) else {
+        context.timers.add(.flush(number), due: context.now.instant + context.timeouts.retry)
+        guard covers(others.union([context.id]), context) else {
             table[number] = nil
             let text =
                 "some keys have no majority of their owners within reach; nothing was deleted"
-            return ground.reply(.failure(Failure(.unavailable, text)), to: request)
+            return context.reply(.failure(Failure(.unavailable, text)), to: request)
         }
         let message = FlushMessage(HybridClock(rawValue: 0))
         for peer in others.sorted() {
-            _ = ground.send(message, number, to: peer, deadline: flush.deadline)
+            _ = context.send(message, number, to: peer, deadline: flush.deadline)
         }
-        considerFlush(number, &ground)
+        considerFlush(number, &context, &replica)
     }
 
     /// Whether these members are a majority of the owners of every partition.
-    private func covers(_ members: Set<NodeID>, _ ground: borrowing Ground) -> Bool {
-        guard let topology = ground.topology else { return false }
+    private func covers(_ members: Set<NodeID>, _ context: borrowing NodeContext) -> Bool {
+        guard let topology = context.topology else { return false }
         return Partition.all.allSatisfy { partition in
             let owners = topology.owners(of: partition)
             return owners.count { members.contains($0) }
@@ -52,90 +54,96 @@ struct Flushes {
         }
     }
 
-    private mutating func considerFlush(_ number: UInt64, _ ground: inout Ground) {
+    private mutating func considerFlush(
+        _ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard var flush = table[number], flush.waiting.isEmpty else { return }
         guard flush.limit == nil else {
             table[number] = nil
-            ground.log(.warning, "flushed", ["members": .count(flush.done.count)])
-            return ground.reply(.operated(.ok, .zero), to: flush.request)
+            context.log(.warning, "flushed", ["members": .count(flush.done.count)])
+            return context.reply(.operated(.ok, .zero), to: flush.request)
         }
         // Above every stamp of the latest millisecond, and named by this flush alone.
-        let latest = max(ground.clock.latest, HybridClock(ground.now.wall)).wall + .milliseconds(1)
+        let latest =
+            max(context.clock.latest, HybridClock(context.now.wall)).wall + .milliseconds(1)
         let limit = HybridClock(latest).ofSomeOwners(round: number)
-        _ = ground.clock.observe(limit, at: ground.now.wall)
+        _ = context.clock.observe(limit, at: context.now.wall)
         flush.limit = limit
         (flush.waiting, flush.done) = (flush.done, [])
         table[number] = flush
         let message = FlushMessage(limit)
-        for peer in flush.waiting.sorted() where peer != ground.id {
-            _ = ground.send(message, number, to: peer, deadline: flush.deadline)
+        for peer in flush.waiting.sorted() where peer != context.id {
+            _ = context.send(message, number, to: peer, deadline: flush.deadline)
         }
-        forgetAll(upTo: limit, number, for: ground.id, &ground)
+        forgetAll(upTo: limit, number, for: context.id, &context, &replica)
     }
 
     /// Tells `peer`, which may be this node, once it would also be so after a restart.
     private mutating func forgetAll(
-        upTo limit: HybridClock, _ number: UInt64, for peer: NodeID, _ ground: inout Ground
+        upTo limit: HybridClock, _ number: UInt64, for peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
-        for partition in ground.topology?.partitions(ownedBy: ground.id) ?? [] {
-            ground.fenceTable.begin(partition, above: limit)
-            _ = ground.store.forget(partition, upTo: limit)
-            ground.store.forgetEvictions(of: partition)
-            ground.noteForgetting(partition)
+        if replica.flush(upTo: limit, number, for: peer, context) {
+            flushed(number, for: peer, &context, &replica)
         }
-        ground.promises.outbidAll()
-        guard ground.store.keeper != nil else { return flushed(number, for: peer, &ground) }
-        ground.keeping.flushes.append((number, peer, ground.keeping.noted))
     }
 
-    mutating func flushed(_ number: UInt64, for peer: NodeID, _ ground: inout Ground) {
-        guard peer == ground.id else {
-            _ = ground.send(FlushReplyMessage(), number, to: peer)
+    mutating func flushed(
+        _ number: UInt64, for peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard peer == context.id else {
+            _ = context.send(FlushReplyMessage(), number, to: peer)
             return
         }
-        guard table[number]?.waiting.remove(ground.id) != nil else { return }
-        table[number]?.done.insert(ground.id)
-        considerFlush(number, &ground)
+        guard table[number]?.waiting.remove(context.id) != nil else { return }
+        table[number]?.done.insert(context.id)
+        considerFlush(number, &context, &replica)
     }
 
     /// A member empties the cluster, or asks whether this node is there.
     mutating func onFlush(
-        _ message: FlushMessage, _ number: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: FlushMessage, _ number: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         // One whose clock is wrong empties nothing (V3).
-        guard ground.clock.observe(message.limit, at: ground.now.wall) else { return }
+        guard context.clock.observe(message.limit, at: context.now.wall) else { return }
         if message.limit.rawValue > 0 {
-            forgetAll(upTo: message.limit, number, for: peer, &ground)
+            forgetAll(upTo: message.limit, number, for: peer, &context, &replica)
         } else {
-            flushed(number, for: peer, &ground)
+            flushed(number, for: peer, &context, &replica)
         }
     }
 
-    mutating func onFlushReply(_ number: UInt64, from peer: NodeID, _ ground: inout Ground) {
+    mutating func onFlushReply(
+        _ number: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         guard table[number]?.waiting.remove(peer) != nil else { return }
         table[number]?.done.insert(peer)
-        considerFlush(number, &ground)
+        considerFlush(number, &context, &replica)
     }
 
     /// Who has not answered by now may be away. With a majority of each key's owners it is done:
     /// the others learn of it.
-    mutating func due(_ number: UInt64, _ ground: inout Ground) {
+    mutating func due(_ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
         guard let flush = table[number] else { return }
-        if flush.limit == nil, covers(flush.done, ground) {
+        if flush.limit == nil, covers(flush.done, context) {
             table[number]?.waiting = []
-            ground.deadlines.add(.flush(number), due: ground.now.instant + ground.timeouts.retry)
-            return considerFlush(number, &ground)
+            context.timers.add(.flush(number), due: context.now.instant + context.timeouts.retry)
+            return considerFlush(number, &context, &replica)
         }
-        guard covers(flush.done, ground) || flush.deadline <= ground.now.instant else {
-            return ground.deadlines.add(.flush(number), due: flush.deadline)
+        guard covers(flush.done, context) || flush.deadline <= context.now.instant else {
+            return context.timers.add(.flush(number), due: flush.deadline)
         }
         table[number] = nil
-        if covers(flush.done, ground) {
-            return ground.reply(.operated(.ok, .zero), to: flush.request)
+        if covers(flush.done, context) {
+            return context.reply(.operated(.ok, .zero), to: flush.request)
         }
-        let names = flush.waiting.sorted().map { ground.name(of: $0) }.joined(separator: ", ")
+        let names = flush.waiting.sorted().map { context.name(of: $0) }.joined(separator: ", ")
         let effect = flush.limit == nil ? "nothing was deleted" : "some keys may be deleted"
-        ground.reply(
+        context.reply(
             .failure(
                 Failure(
                     .timedOut, "no answer from \(names); \(effect)",
@@ -143,17 +151,18 @@ struct Flushes {
     }
 
     /// The connection to a member broke: the others may be enough.
-    mutating func fail(at peer: NodeID, _ ground: inout Ground) {
+    mutating func fail(at peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
         for number in table.keys.sorted() where table[number]?.waiting.contains(peer) == true {
             table[number]?.waiting.remove(peer)
-            guard let flush = table[number], covers(flush.done.union(flush.waiting), ground)
+            guard let flush = table[number], covers(flush.done.union(flush.waiting), context)
             else {
                 table[number]?.waiting.insert(peer)
-                table[number]?.deadline = ground.now.instant
-                due(number, &ground)
+                table[number]?.deadline = context.now.instant
+                due(number, &context, &replica)
                 continue
             }
-            considerFlush(number, &ground)
+            considerFlush(number, &context, &replica)
         }
     }
 }

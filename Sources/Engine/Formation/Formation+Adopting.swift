@@ -6,53 +6,55 @@ import GrepvineTransport
 /// Learning of newer topologies, and taking them over (P4).
 extension Formation {
     /// Whether a topology is a newer one of this node's cluster, with this node in it.
-    mutating func accepts(_ new: Topology, _ ground: inout Ground) -> Bool {
-        if let current = ground.topology {
+    mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
+        if let current = context.topology {
             guard new.clusterID == current.clusterID else {
-                ground.log(
+                context.log(
                     .error, "foreign-cluster",
                     ["mine": .text("\(current.clusterID)"), "theirs": .text("\(new.clusterID)")])
                 return false
             }
             guard new.epoch > current.epoch else { return false }
         }
-        guard new.cluster == ground.configuration.cluster else { return false }
-        guard new.position(of: ground.id) != nil else {
-            meet(new, &ground)
+        guard new.cluster == context.configuration.cluster else { return false }
+        guard new.position(of: context.id) != nil else {
+            meet(new, &context)
             return false
         }
         return true
     }
 
     /// Replaces the topology by one that `accepts` has approved.
-    mutating func adopt(_ new: Topology, _ ground: inout Ground) {
-        ground.topology = new
-        ground.isSoleOwner = new.members.count == 1
-        if ground.isSoleOwner { ground.keeping.waitsForTime = false }
+    mutating func adopt(
+        _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        context.topology = new
+        context.isSoleOwner = new.members.count == 1
+        if context.isSoleOwner { replica.partitions.endWaitForTime() }
         self = Formation(generator: generator)
-        ground.time.members = new.members.count
-        ground.time.look(at: ground.now.instant)
-        ground.persist()
-        ground.log(
+        context.time.members = new.members.count
+        context.time.look(at: context.now.instant)
+        context.persist()
+        context.log(
             .info, "topology-adopted",
             ["epoch": .count(Int(clamping: new.epoch)), "members": .count(new.members.count)])
-        ground.gossip.keep(new.members.map(\.id))
-        ground.gossip.remember(new.members.map(Self.unheard), now: ground.now.instant)
-        if new.epoch > ground.gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 {
-            ground.gossip.broadcast(.topology, TopologyNews(new).encoded, now: ground.now.instant)
+        context.gossip.keep(new.members.map(\.id))
+        context.gossip.remember(new.members.map(Self.unheard), now: context.now.instant)
+        if new.epoch > context.gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 {
+            context.gossip.broadcast(.topology, TopologyNews(new).encoded, now: context.now.instant)
         }
-        ground.updatePeers()
-        if !ground.isSoleOwner, !ground.store.remembersPast {
+        context.updatePeers()
+        if !context.isSoleOwner, !replica.store.remembersPast {
             // An earlier life may have taken stamps that were ahead of its time (V3). There was
             // none when this one has formed the cluster.
-            let isFirst = new.epoch == 1 && new.member(ground.id)?.bootEpoch == ground.bootEpoch
+            let isFirst = new.epoch == 1 && new.member(context.id)?.bootEpoch == context.bootEpoch
             if isFirst {
-                ground.remember(after: HybridClock(rawValue: 0))
-            } else if ground.recoveryTracker != nil {
+                replica.remember(after: HybridClock(rawValue: 0))
+            } else if replica.partitions.hasTopology {
                 // Alone until now, it has seen every write itself.
-                ground.remember(after: ground.clock.latest)
+                replica.remember(after: context.clock.latest)
             } else {
-                ground.rememberFromNow()
+                replica.rememberFromNow(context)
             }
         }
     }
@@ -66,55 +68,57 @@ extension Formation {
     }
 
     /// Asks a member that gossips a newer topology for it.
-    mutating func followTopology(_ ground: inout Ground) {
-        for member in ground.gossip.members
-        where member.id != ground.id && member.liveness == .alive {
+    mutating func followTopology(_ context: inout NodeContext) {
+        for member in context.gossip.members
+        where member.id != context.id && member.liveness == .alive {
             let theirs = member.metadata.clusterID
             guard theirs != NodeID.none else { continue }
-            if let topology = ground.topology {
+            if let topology = context.topology {
                 guard theirs == topology.clusterID, member.metadata.topologyEpoch > topology.epoch
                 else { continue }
             }
-            pullTopology(from: member.id, &ground)
+            pullTopology(from: member.id, &context)
         }
     }
 
-    mutating func pullTopology(from peer: NodeID, _ ground: inout Ground) {
+    mutating func pullTopology(from peer: NodeID, _ context: inout NodeContext) {
         let earlier = asked[peer] ?? .start
-        guard ground.peers[peer]?.isLinked == true,
-            ground.now.instant >= earlier + ground.timeouts.retry
+        guard context.peers[peer]?.isLinked == true,
+            context.now.instant >= earlier + context.timeouts.retry
         else { return }
-        asked[peer] = ground.now.instant
-        _ = ground.send(TopologyPullMessage(), ground.nextID(), to: peer)
+        asked[peer] = context.now.instant
+        _ = context.send(TopologyPullMessage(), context.nextID(), to: peer)
     }
 
     /// The peer has answered or is gone: it may be asked for its topology again at once.
     mutating func stopWaiting(for peer: NodeID) { asked[peer] = nil }
 
     /// A member gossips that it has adopted a topology.
-    mutating func onTopologyNews(_ news: TopologyNews, from peer: NodeID, _ ground: inout Ground) {
-        guard let topology = ground.topology, news.clusterID == topology.clusterID,
+    mutating func onTopologyNews(
+        _ news: TopologyNews, from peer: NodeID, _ context: inout NodeContext
+    ) {
+        guard let topology = context.topology, news.clusterID == topology.clusterID,
             news.epoch > topology.epoch
         else { return }
-        pullTopology(from: peer, &ground)
+        pullTopology(from: peer, &context)
     }
 
     /// What others must know of this node, for gossip to carry.
-    func updateMetadata(_ ground: inout Ground) {
-        var metadata = ground.gossip.metadata
-        metadata.respPort = ground.configuration.respPort
-        metadata.httpPort = ground.configuration.httpPort
-        metadata.zone = ground.configuration.zone
-        metadata.host = ground.configuration.host
-        metadata.weight = ground.configuration.weight
+    func updateMetadata(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        var metadata = context.gossip.metadata
+        metadata.respPort = context.configuration.respPort
+        metadata.httpPort = context.configuration.httpPort
+        metadata.zone = context.configuration.zone
+        metadata.host = context.configuration.host
+        metadata.weight = context.configuration.weight
         metadata.protocolMinimum = ProtocolVersion.supported.lowerBound
         metadata.protocolMaximum = ProtocolVersion.supported.upperBound
-        metadata.clusterID = ground.topology?.clusterID ?? NodeID.none
-        metadata.topologyEpoch = ground.topology?.epoch ?? 0
-        metadata.topologyDigest = ground.topology?.digest ?? 0
+        metadata.clusterID = context.topology?.clusterID ?? NodeID.none
+        metadata.topologyEpoch = context.topology?.epoch ?? 0
+        metadata.topologyDigest = context.topology?.digest ?? 0
         metadata.viewDigest = view
-        metadata.recovering = UInt16(max(ground.unsynced, ground.keeping.waitsForTime ? 1 : 0))
-        guard metadata != ground.gossip.metadata else { return }
-        ground.gossip.update(metadata: metadata, now: ground.now.instant)
+        metadata.recovering = UInt16(max(replica.unsynced, replica.partitions.waitsForTime ? 1 : 0))
+        guard metadata != context.gossip.metadata else { return }
+        context.gossip.update(metadata: metadata, now: context.now.instant)
     }
 }

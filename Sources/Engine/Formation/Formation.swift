@@ -25,52 +25,56 @@ struct Formation {
     private static let patienceWithSeeds = Duration.seconds(5)
 
     /// A node without seeds is a cluster of one.
-    mutating func formAlone(_ ground: inout Ground) -> Topology? {
-        ground.configuration.seeds.isEmpty ? form([ground.ownMember], &ground) : nil
+    mutating func formAlone(_ context: inout NodeContext) -> Topology? {
+        context.configuration.seeds.isEmpty ? form([context.ownMember], &context) : nil
     }
 
     /// Forms the cluster when enough nodes see one another and this one has the lowest id. A node
     /// that sees a cluster joins it instead.
-    mutating func considerForming(_ ground: inout Ground) -> Topology? {
-        guard ground.topology == nil, let expected = ground.configuration.expected else {
+    mutating func considerForming(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> Topology?
+    {
+        guard context.topology == nil, let expected = context.configuration.expected else {
             return nil
         }
-        let others = ground.gossip.members.filter { $0.id != ground.id && $0.liveness == .alive }
+        let others = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
         guard others.allSatisfy({ $0.metadata.clusterID == NodeID.none }) else { return nil }
-        let ids = (others.map(\.id) + [ground.id]).sorted()
+        let ids = (others.map(\.id) + [context.id]).sorted()
         view = ids.count >= expected ? Self.view(of: ids) : 0
-        updateMetadata(&ground)
-        enoughSince = view == 0 ? nil : enoughSince ?? ground.now.instant
-        guard view != 0, ids.first == ground.id,
-            others.allSatisfy({ $0.metadata.viewDigest == view }), !waitsForSeeds(ground)
+        updateMetadata(&context, replica)
+        enoughSince = view == 0 ? nil : enoughSince ?? context.now.instant
+        guard view != 0, ids.first == context.id,
+            others.allSatisfy({ $0.metadata.viewDigest == view }), !waitsForSeeds(context)
         else { return nil }
-        let members = [ground.ownMember] + others.map { Member($0) }
-        return form(members.sorted { $0.id < $1.id }, &ground)
+        let members = [context.ownMember] + others.map { Member($0) }
+        return form(members.sorted { $0.id < $1.id }, &context)
     }
 
     /// Who is expected but not needed gets some seconds to come, too: later it would be too late
     /// for most.
-    private func waitsForSeeds(_ ground: borrowing Ground) -> Bool {
-        guard let since = enoughSince, ground.now.instant < since + Self.patienceWithSeeds else {
+    private func waitsForSeeds(_ context: borrowing NodeContext) -> Bool {
+        guard let since = enoughSince, context.now.instant < since + Self.patienceWithSeeds else {
             return false
         }
-        return !ground.gossip.silentSeeds.isEmpty
+        return !context.gossip.silentSeeds.isEmpty
     }
 
     /// A cluster of an even number of members, fewer than a key is to have owners, takes one more:
     /// every key gets another owner, none loses one, and as many as before make a quorum. So
     /// quorums of both topologies share an owner, and nobody has to wait for anybody. The first
     /// member decides, while all are there: otherwise the newcomer may be the successor of one.
-    func considerAdmitting(_ ground: inout Ground) -> Topology? {
-        guard let topology = ground.topology, topology.members.count < topology.replicas,
-            topology.members.count.isMultiple(of: 2), topology.members[0].id == ground.id,
-            ground.unsynced == 0,
+    func considerAdmitting(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> Topology?
+    {
+        guard let topology = context.topology, topology.members.count < topology.replicas,
+            topology.members.count.isMultiple(of: 2), topology.members[0].id == context.id,
+            replica.unsynced == 0,
             topology.members.allSatisfy({
-                ground.isReachable($0.id) && ground.gossip.member($0.id)?.metadata.recovering == 0
+                context.isReachable($0.id) && context.gossip.member($0.id)?.metadata.recovering == 0
             })
         else { return nil }
-        let settled = ground.now.instant - ground.configuration.gossip.probeInterval * 2
-        let newcomer = ground.gossip.members.first {
+        let settled = context.now.instant - context.configuration.gossip.probeInterval * 2
+        let newcomer = context.gossip.members.first {
             $0.liveness == .alive && $0.since <= settled && $0.metadataVersion > 0
                 && $0.metadata.clusterID == NodeID.none && topology.member($0.id) == nil
         }
@@ -78,7 +82,7 @@ struct Formation {
         var member = Member(newcomer)
         // None of its lives has held anything: it is filled first (R5).
         member.bootEpoch = 0
-        ground.log(
+        context.log(
             .info, "member-admitted",
             ["member": .text(member.name), "id": .of(member.id), "address": .of(member.address)])
         return topology.changing(members: topology.members + [member])
@@ -89,22 +93,22 @@ struct Formation {
         ids.reduce(0x51) { Mix.fold($0 ^ $1.high, $1.low ^ 0xe703_7ed1_a0b4_28db) } | 1
     }
 
-    private mutating func form(_ members: [Member], _ ground: inout Ground) -> Topology {
+    private mutating func form(_ members: [Member], _ context: inout NodeContext) -> Topology {
         let clusterID = NodeID(high: generator.next(), low: generator.next())
         let topology = Topology.forming(
-            cluster: ground.configuration.cluster, clusterID: clusterID, members: members,
-            replicas: ground.configuration.replicas)
-        ground.log(
+            cluster: context.configuration.cluster, clusterID: clusterID, members: members,
+            replicas: context.configuration.replicas)
+        context.log(
             .info, "cluster-formed",
             [
-                "cluster": .text(ground.configuration.cluster), "id": .text("\(clusterID)"),
+                "cluster": .text(context.configuration.cluster), "id": .text("\(clusterID)"),
                 "members": .count(members.count),
             ])
         return topology
     }
 }
 
-extension Ground {
+extension NodeContext {
     /// This node as a member of a topology.
     fileprivate var ownMember: Member {
         Member(

@@ -6,7 +6,7 @@ struct TopologyPullMessage: EmptyMessage {
     static let kind = PeerKind.topologyPull
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.ground.sendTopology(to: envelope.sender)
+        node.context.sendTopology(to: envelope.sender)
     }
 }
 

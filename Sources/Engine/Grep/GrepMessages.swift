@@ -61,7 +61,8 @@ struct GrepOpenMessage: DecodedMessage, Equatable {
         let now = node.now.instant
         let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
         node.greps.onGrepOpen(
-            self, envelope.request, from: envelope.sender, budget: budget, &node.ground)
+            self, envelope.request, from: envelope.sender, budget: budget, &node.context,
+            node.replica)
     }
 }
 
@@ -128,7 +129,7 @@ struct GrepBatchMessage: DecodedMessage, Equatable {
     private static let cut: UInt8 = 0x80
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.greps.onGrepBatch(self, of: envelope.request, &node.ground)
+        node.greps.onGrepBatch(self, of: envelope.request, &node.context, node.replica)
     }
 }
 
@@ -163,7 +164,7 @@ struct GrepNextMessage: DecodedMessage {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.greps.onGrepNext(envelope.request, batch: batch, from: envelope.sender, &node.ground)
+        node.greps.onGrepNext(envelope.request, batch: batch, from: envelope.sender, &node.context)
     }
 }
 
@@ -172,6 +173,6 @@ struct GrepCancelMessage: EmptyMessage {
     static let kind = PeerKind.grepCancel
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.greps.onGrepCancel(envelope.request, from: envelope.sender, &node.ground)
+        node.greps.onGrepCancel(envelope.request, from: envelope.sender, &node.context)
     }
 }

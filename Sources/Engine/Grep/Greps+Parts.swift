@@ -7,29 +7,33 @@ extension Greps {
     /// Spreads partitions over live owners and opens a search at each.
     mutating func search(
         _ partitions: PartitionSet, after: Key?, tried: GrepTrials = GrepTrials(),
-        because reason: GrepSummary.Reason = .unreachable, for id: UInt64, _ ground: inout Ground
+        because reason: GrepSummary.Reason = .unreachable, for id: UInt64,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        let (parts, missing) = spread(partitions, excluding: tried.all, ground)
+        let (parts, missing) = spread(partitions, excluding: tried.all, context, replica)
         if tried.behind.isEmpty {
             streams[id]?.miss(missing, reason)
         } else if !missing.isEmpty {
-            rest(missing, after: after, tried: tried, for: id, &ground)
+            rest(missing, after: after, tried: tried, for: id, &context, replica)
         }
-        open(parts, after: after, tried: tried, for: id, &ground)
+        open(parts, after: after, tried: tried, for: id, &context)
     }
 
     /// Which live owner in sync searches which of the partitions, and those that have none.
     func spread(
-        _ partitions: PartitionSet, excluding: [NodeID], _ ground: borrowing Ground
+        _ partitions: PartitionSet, excluding: [NodeID], _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         var parts: [NodeID: PartitionSet] = [:]
         var missing = PartitionSet()
         for partition in partitions.elements {
-            let owners = (ground.topology?.owners(of: partition) ?? []).filter { owner in
+            let owners = (context.topology?.owners(of: partition) ?? []).filter { owner in
                 !excluding.contains(owner)
-                    && (owner == ground.id ? ground.isInSync(partition) : ground.isReachable(owner))
+                    && (owner == context.id
+                        ? replica.state(of: partition, context).countsForQuorum
+                        : context.isReachable(owner))
             }
-            if let owner = owners.first(where: { answersPromptly($0, ground) }) ?? owners.first {
+            if let owner = owners.first(where: { answersPromptly($0, context) }) ?? owners.first {
                 parts[owner, default: PartitionSet()].insert(partition)
             } else {
                 missing.insert(partition)
@@ -38,55 +42,57 @@ extension Greps {
         return (parts, missing)
     }
 
-    private func answersPromptly(_ owner: NodeID, _ ground: borrowing Ground) -> Bool {
-        ground.peers[owner]?.route.isOpen != true && !hedging.isSlow(owner, now: ground.now.instant)
+    private func answersPromptly(_ owner: NodeID, _ context: borrowing NodeContext) -> Bool {
+        context.peers[owner]?.route.isOpen != true
+            && !hedging.isSlow(owner, now: context.now.instant)
     }
 
     /// Opens a search at each owner; as a rival of another search when there is one.
     mutating func open(
         _ parts: [NodeID: PartitionSet], after: Key?, tried: GrepTrials, rival: UInt64? = nil,
-        for id: UInt64, _ ground: inout Ground
+        for id: UInt64, _ context: inout NodeContext
     ) {
         for (owner, partitions) in parts.sorted(by: { $0.key < $1.key }) {
-            let search = ground.nextID()
+            let search = context.nextID()
             guard let stream = streams[id] else { return }
-            let end = patience(with: owner, for: id, ground)
+            let end = patience(with: owner, for: id, context)
             streams[id]?.add(
                 GrepStream.Source(
                     owner: owner, tried: tried, partitions: partitions, search: search,
-                    last: after, asked: ground.now.instant,
+                    last: after, asked: context.now.instant,
                     deadline: end, rival: rival))
             streamOfSearch[search] = id
             hedging.budget.earn()
             var message = GrepOpenMessage(
                 partitions: partitions, after: after, position: stream.start,
                 query: stream.query(about: partitions))
-            message.takesGaps = tried.takesGaps && ground.knowsGaps(owner)
-            send(message, as: search, to: owner, until: stream.deadline, &ground)
+            message.takesGaps = tried.takesGaps && context.knowsGaps(owner)
+            send(message, as: search, to: owner, until: stream.deadline, &context)
         }
     }
 
     /// How long an owner may say nothing. This node itself is not dead but busy, and takes as long
     /// as it takes; others get ahead of it by hedging.
     private func patience(
-        with owner: NodeID, for id: UInt64, _ ground: borrowing Ground
+        with owner: NodeID, for id: UInt64, _ context: borrowing NodeContext
     ) -> Instant {
-        let end = ground.now.instant + ground.timeouts.operation
-        return owner == ground.id ? max(end, streams[id]?.deadline ?? end) : end
+        let end = context.now.instant + context.timeouts.operation
+        return owner == context.id ? max(end, streams[id]?.deadline ?? end) : end
     }
 
     private mutating func send(
         _ message: GrepOpenMessage, as search: UInt64, to owner: NodeID, until deadline: Instant,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) {
-        if !ground.send(message, search, to: owner, deadline: deadline) {
-            ground.events.append(.searchLost(search))
+        if !context.send(message, search, to: owner, deadline: deadline) {
+            context.events.append(.searchLost(search))
         }
     }
 
     /// A batch of an owner.
     mutating func onGrepBatch(
-        _ batch: GrepBatchMessage, of search: UInt64, _ ground: inout Ground
+        _ batch: GrepBatchMessage, of search: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         guard let id = streamOfSearch[search],
             let index = streams[id]?.source(of: search),
@@ -95,82 +101,85 @@ extension Greps {
         guard batch.state.isRefusal || batch.number == source.received else { return }
         hedging.answered(source.owner)
         if let reason = batch.state.isRefusal ? batch.state.reason : nil {
-            return fail(search: search, because: reason, &ground)
+            return fail(search: search, because: reason, &context, replica)
         }
-        streams[id]?.receive(batch, from: index, now: ground.now.instant)
-        settle(id, index, batch, &ground)
-        if source.rival == nil { move(batch.refusals, of: source, for: id, &ground) }
-        pump(id, &ground)
+        streams[id]?.receive(batch, from: index, now: context.now.instant)
+        settle(id, index, batch, &context)
+        if source.rival == nil { move(batch.refusals, of: source, for: id, &context, replica) }
+        pump(id, &context)
     }
 
     /// What an owner refused goes to others.
     private mutating func move(
         _ refusals: GrepRefusals, of source: GrepStream.Source, for id: UInt64,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         if !refusals.foreign.isEmpty {
             search(
                 refusals.foreign, after: source.last, tried: source.tried.failed([source.owner]),
-                for: id, &ground)
+                for: id, &context, replica)
         }
         guard !refusals.behind.isEmpty else { return }
-        let topology = ground.topology
+        let topology = context.topology
         streams[id]?.learn(lacking: refusals.lacking, at: source.owner) {
             topology?.owners(of: Partition(of: $0)) ?? []
         }
         search(
             refusals.behind, after: source.last, tried: source.tried.behind(source.owner), for: id,
-            &ground)
+            &context, replica)
     }
 
     /// An owner will not finish its part: only what it has not delivered moves to others (G2).
     mutating func fail(
-        search: UInt64, because reason: GrepSummary.Reason = .unreachable, _ ground: inout Ground
+        search: UInt64, because reason: GrepSummary.Reason = .unreachable,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let id = streamOfSearch.removeValue(forKey: search),
             let index = streams[id]?.source(of: search),
             let source = streams[id]?.sources[index], !source.isOver
         else { return }
         if let slow = source.rival {
-            drop(streams[id]?.dropRivals(of: slow) ?? [], &ground)
+            drop(streams[id]?.dropRivals(of: slow) ?? [], &context)
             return
         }
-        ground.metrics.grep.replans += 1
+        context.metrics.grep.replans += 1
         streams[id]?.end(index)
         if streams[id]?.promoteRivals(of: search) != true {
             self.search(
                 source.partitions, after: source.last, tried: source.tried.failed([source.owner]),
-                because: reason, for: id, &ground)
+                because: reason, for: id, &context, replica)
         }
-        pump(id, &ground)
+        pump(id, &context)
     }
 
-    mutating func failSearches(at owner: NodeID, _ ground: inout Ground) {
+    mutating func failSearches(
+        at owner: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         for id in streams.keys.sorted() {
             for source in streams[id]?.sources ?? [] where source.owner == owner {
-                fail(search: source.search, &ground)
+                fail(search: source.search, &context, replica)
             }
         }
         for (id, search) in own.sorted(by: { $0.key < $1.key }) where search.peer == owner {
-            closeSearch(id, &ground)
+            closeSearch(id, &context)
         }
     }
 
-    mutating func askForMore(_ id: UInt64, _ index: Int, _ ground: inout Ground) {
+    mutating func askForMore(_ id: UInt64, _ index: Int, _ context: inout NodeContext) {
         guard let source = streams[id]?.sources[index], !source.isWaiting, !source.isOver
         else { return }
-        let end = patience(with: source.owner, for: id, ground)
-        streams[id]?.wait(for: index, since: ground.now.instant, until: end)
-        if !ground.send(GrepNextMessage(batch: source.received), source.search, to: source.owner) {
-            ground.events.append(.searchLost(source.search))
+        let end = patience(with: source.owner, for: id, context)
+        streams[id]?.wait(for: index, since: context.now.instant, until: end)
+        if !context.send(GrepNextMessage(batch: source.received), source.search, to: source.owner) {
+            context.events.append(.searchLost(source.search))
         }
     }
 
     /// Ends searches at their owners.
-    mutating func drop(_ sources: [GrepStream.Source], _ ground: inout Ground) {
+    mutating func drop(_ sources: [GrepStream.Source], _ context: inout NodeContext) {
         for source in sources {
             streamOfSearch[source.search] = nil
-            _ = ground.send(GrepCancelMessage(), source.search, to: source.owner)
+            _ = context.send(GrepCancelMessage(), source.search, to: source.owner)
         }
     }
 }

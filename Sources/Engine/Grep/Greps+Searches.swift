@@ -10,45 +10,48 @@ extension Greps {
     /// names the others. What was looked up for that is in the snapshot.
     mutating func onGrepOpen(
         _ message: GrepOpenMessage, _ request: UInt64, from peer: NodeID, budget: Duration,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard ownSearch(of: peer, request: request) == nil else { return }
-        guard own.count < ground.limits.searches else {
-            ground.metrics.overloaded += 1
-            ground.metrics.grep.searchesRefused += 1
-            return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, &ground)
+        guard own.count < context.limits.searches else {
+            context.metrics.overloaded += 1
+            context.metrics.grep.searchesRefused += 1
+            return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, &context)
         }
-        let refusals = refusals(of: message, ground)
+        let refusals = refusals(of: message, context, replica)
         var partitions = message.partitions
         partitions.subtract(refusals.partitions)
         // Searches are equal whatever was seen: each sees all that it was admitted for.
         var query = message.query
         query.atLeast = []
-        let id = ground.nextID()
+        let id = context.nextID()
         own[id] = Greps.OwnSearch(
-            peer: peer, request: request, refusals: refusals, lastUse: ground.now.instant)
-        ground.deadlines.add(.search(id), due: ground.now.instant + ground.timeouts.idleStream)
-        ground.metrics.grep.searches += 1
-        ground.effects.append(
+            peer: peer, request: request, refusals: refusals, lastUse: context.now.instant)
+        context.timers.add(.search(id), due: context.now.instant + context.timeouts.idleStream)
+        context.metrics.grep.searches += 1
+        context.effects.append(
             .search(
                 SearchTask(
                     id: id, query: query, partitions: partitions, after: message.after,
-                    position: message.position, time: ground.now.wall,
-                    snapshot: ground.store.snapshot(),
-                    budget: budget, mostBytes: mostBytes(for: query, ground),
-                    batchDocuments: ground.limits.searchBatch)))
+                    position: message.position, time: context.now.wall,
+                    snapshot: replica.store.snapshot(),
+                    budget: budget, mostBytes: mostBytes(for: query, context),
+                    batchDocuments: context.limits.searchBatch)))
     }
 
-    func refusals(of message: GrepOpenMessage, _ ground: borrowing Ground) -> GrepRefusals {
+    func refusals(
+        of message: GrepOpenMessage, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> GrepRefusals {
         var refusals = GrepRefusals()
         for partition in message.partitions.elements
-        where !ground.isOwner(of: partition) || !ground.isInSync(partition) {
+        where !replica.state(of: partition, context).countsForQuorum {
             refusals.foreign.insert(partition)
         }
-        guard ground.configuration.plantedBug != .blindSearches else { return refusals }
-        if !message.takesGaps, ground.missed.count > 0 {
+        guard context.configuration.plantedBug != .blindSearches else { return refusals }
+        if !message.takesGaps, replica.partitions.behindCount > 0 {
             for partition in message.partitions.elements
-            where ground.missed.contains(partition) && !refusals.foreign.contains(partition) {
+            where replica.state(of: partition, context) == .catchingUp {
                 refusals.behind.insert(partition)
             }
         }
@@ -56,10 +59,10 @@ extension Greps {
             let partition = Partition(of: seen.key)
             guard message.partitions.contains(partition), !refusals.foreign.contains(partition)
             else { continue }
-            let found = seen.key.bytes.withUnsafeBytes { ground.answer($0, partition) }
+            let found = seen.key.bytes.withUnsafeBytes { replica.answer($0, partition, context) }
             guard found.version < seen.version else { continue }
             // What all owners agreed on up to here and is not there any more was deleted (T4).
-            let isPurged = seen.version.clock <= ground.fenceTable[partition].stable
+            let isPurged = seen.version.clock <= replica.fenceTable[partition].stable
             if !found.isRecord, isPurged { continue }
             refusals.behind.insert(partition)
             if !found.isRecord { refusals.lacking.append(seen.key) }
@@ -68,52 +71,54 @@ extension Greps {
     }
 
     /// What the query allows, and what this node does.
-    private func mostBytes(for query: GrepQuery, _ ground: borrowing Ground) -> Int? {
-        guard let own = ground.limits.searchBytes else { return query.maxBytes }
+    private func mostBytes(for query: GrepQuery, _ context: borrowing NodeContext) -> Int? {
+        guard let own = context.limits.searchBytes else { return query.maxBytes }
         return min(query.maxBytes ?? own, own)
     }
 
     /// Batches are numbered, so that a repeated or overtaken request changes nothing.
     mutating func onGrepNext(
-        _ request: UInt64, batch: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ request: UInt64, batch: UInt64, from peer: NodeID, _ context: inout NodeContext
     ) {
         guard let id = ownSearch(of: peer, request: request) else {
-            return deliver(GrepBatchMessage(.unknown), of: request, to: peer, &ground)
+            return deliver(GrepBatchMessage(.unknown), of: request, to: peer, &context)
         }
         guard own[id]?.isOwed == false, own[id]?.delivered == batch else { return }
         own[id]?.isOwed = true
-        own[id]?.lastUse = ground.now.instant
+        own[id]?.lastUse = context.now.instant
         if let report = own[id]?.ready.take() {
-            if !report.state.isLast { ground.effects.append(.searchNext(id)) }
-            deliver(report, &ground)
+            if !report.state.isLast { context.effects.append(.searchNext(id)) }
+            deliver(report, &context)
         } else {
-            ground.effects.append(.searchNext(id))
+            context.effects.append(.searchNext(id))
         }
     }
 
-    mutating func onGrepCancel(_ request: UInt64, from peer: NodeID, _ ground: inout Ground) {
+    mutating func onGrepCancel(_ request: UInt64, from peer: NodeID, _ context: inout NodeContext) {
         guard let id = ownSearch(of: peer, request: request) else { return }
-        closeSearch(id, &ground)
+        closeSearch(id, &context)
     }
 
-    mutating func closeSearch(_ id: UInt64, _ ground: inout Ground) {
+    mutating func closeSearch(_ id: UInt64, _ context: inout NodeContext) {
         guard own.removeValue(forKey: id) != nil else { return }
-        ground.effects.append(.searchCancel(id))
+        context.effects.append(.searchCancel(id))
     }
 
     /// What the search thread found goes to the coordinator that asked, or waits until it asks.
-    mutating func onSearched(_ report: SearchReport, _ ground: inout Ground) {
-        count(report, &ground)
-        if let damaged = report.damaged { ground.salvage(damaged) }
+    mutating func onSearched(
+        _ report: SearchReport, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        count(report, &context)
+        if let damaged = report.damaged { replica.salvage(damaged, &context) }
         guard !report.isCancelled, let search = own[report.id] else { return }
         guard search.isOwed else {
             own[report.id]?.ready = report
             return
         }
-        deliver(report, &ground)
+        deliver(report, &context)
     }
 
-    private mutating func deliver(_ report: SearchReport, _ ground: inout Ground) {
+    private mutating func deliver(_ report: SearchReport, _ context: inout NodeContext) {
         guard let search = own[report.id] else { return }
         var report = report
         // A long hit is the last of its batch.
@@ -127,37 +132,37 @@ extension Greps {
             number: search.delivered, report.state, refusals: search.refusals, work: report.work,
             hits: report.hits)
         batch.isCut = isCut
-        deliver(batch, of: search.request, to: search.peer, &ground)
+        deliver(batch, of: search.request, to: search.peer, &context)
     }
 
     /// What was done for nobody any more was done as well.
-    private mutating func count(_ report: SearchReport, _ ground: inout Ground) {
+    private mutating func count(_ report: SearchReport, _ context: inout NodeContext) {
         guard report.state.isLast || report.isCancelled else { return }
-        if report.isCancelled { ground.metrics.grep.searchesCancelled += 1 }
-        if report.state == .bytes { ground.metrics.grep.searchesOutOfBytes += 1 }
+        if report.isCancelled { context.metrics.grep.searchesCancelled += 1 }
+        if report.state == .bytes { context.metrics.grep.searchesOutOfBytes += 1 }
         guard !report.isShared else {
-            ground.metrics.grep.searchesShared += 1
+            context.metrics.grep.searchesShared += 1
             return
         }
-        ground.metrics.grep.searchedDocuments += report.work.documents
-        ground.metrics.grep.searchedBytes += report.work.scannedBytes
-        ground.metrics.grep.skippedBytes += report.work.skippedBytes
+        context.metrics.grep.searchedDocuments += report.work.documents
+        context.metrics.grep.searchedBytes += report.work.scannedBytes
+        context.metrics.grep.skippedBytes += report.work.skippedBytes
     }
 
     private mutating func deliver(
-        _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ ground: inout Ground
+        _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ context: inout NodeContext
     ) {
-        _ = ground.send(batch, request, to: peer)
+        _ = context.send(batch, request, to: peer)
     }
 
     /// A coordinator that has not asked for more for so long is gone.
-    mutating func searchDue(_ id: UInt64, _ ground: inout Ground) {
+    mutating func searchDue(_ id: UInt64, _ context: inout NodeContext) {
         guard let search = own[id] else { return }
-        let end = search.lastUse + ground.timeouts.idleStream
-        if end <= ground.now.instant {
-            closeSearch(id, &ground)
+        let end = search.lastUse + context.timeouts.idleStream
+        if end <= context.now.instant {
+            closeSearch(id, &context)
         } else {
-            ground.deadlines.add(.search(id), due: end)
+            context.timers.add(.search(id), due: end)
         }
     }
 }

@@ -5,9 +5,10 @@ import GrepvineSearch
 /// covered (section 13).
 extension Greps {
     mutating func begin(
-        _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ ground: inout Ground
+        _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
-        guard let topology = ground.topology else { return }
+        guard let topology = context.topology else { return }
         var (query, start) = (query, GrepPosition?.none)
         do throws(Failure) {
             try query.checkSeen()
@@ -16,88 +17,88 @@ extension Greps {
                 start = cursor.position
                 (query.cursor, query.filter.notBefore) = (nil, cursor.notBefore)
             } else if let age = query.filter.newerThan {
-                query.filter.notBefore = ground.now.wall + (.zero - age)
+                query.filter.notBefore = context.now.wall + (.zero - age)
             }
             query.filter.newerThan = nil
         } catch {
-            return ground.reply(.failure(error), to: request)
+            return context.reply(.failure(error), to: request)
         }
         do throws(PatternError) {
             _ = try LineMatcher(query)
             _ = try DocumentSelector(query)
         } catch {
-            return ground.reply(.failure(Failure(.badPattern, error.description)), to: request)
+            return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
         }
-        guard streams.count < ground.limits.grepStreams else {
-            ground.metrics.overloaded += 1
+        guard streams.count < context.limits.grepStreams else {
+            context.metrics.overloaded += 1
             let text =
                 "\(streams.count) greps are open on this node, the limit; nothing was"
                 + " searched, try again later"
-            return ground.reply(.failure(Failure(.overloaded, text)), to: request)
+            return context.reply(.failure(Failure(.overloaded, text)), to: request)
         }
-        ground.metrics.grep.greps += 1
-        let id = ground.nextID()
+        context.metrics.grep.greps += 1
+        let id = context.nextID()
         let end =
-            ground.now.instant + min(deadline ?? ground.timeouts.grep, .seconds(600))
+            context.now.instant + min(deadline ?? context.timeouts.grep, .seconds(600))
         var stream = GrepStream(
             query: query, start: start, session: request.session, deadline: end,
-            batchDocuments: 2 * ground.limits.searchBatch, now: ground.now.instant)
+            batchDocuments: 2 * context.limits.searchBatch, now: context.now.instant)
         stream.waiting = request
         streams[id] = stream
-        search(PartitionSet(Partition.all), after: nil, for: id, &ground)
-        watch(id, &ground)
-        pump(id, &ground)
+        search(PartitionSet(Partition.all), after: nil, for: id, &context, replica)
+        watch(id, &context)
+        pump(id, &context)
     }
 
     /// The client wants the next batch.
-    mutating func next(_ id: UInt64, _ request: RequestID, _ ground: inout Ground) {
+    mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
         guard streams[id]?.session == request.session else {
             let text = "stream \(id) is over or was never opened on this connection"
-            return ground.reply(.failure(Failure(.unknownStream, text)), to: request)
+            return context.reply(.failure(Failure(.unknownStream, text)), to: request)
         }
         if let replaced = streams[id]?.waiting {
-            ground.reply(.hits(GrepBatch(stream: id, hits: [])), to: replaced)
+            context.reply(.hits(GrepBatch(stream: id, hits: [])), to: replaced)
         }
         streams[id]?.waiting = request
-        streams[id]?.lastUse = ground.now.instant
-        pump(id, &ground)
+        streams[id]?.lastUse = context.now.instant
+        pump(id, &context)
     }
 
-    mutating func cancel(_ id: UInt64, _ request: RequestID, _ ground: inout Ground) {
+    mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
         guard streams[id]?.session == request.session else {
-            return ground.reply(
+            return context.reply(
                 .hits(GrepBatch(stream: id, hits: [], summary: GrepSummary())), to: request)
         }
         let summary = streams[id]?.finalSummary()
-        closeStream(id, &ground)
-        ground.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
+        closeStream(id, &context)
+        context.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
     }
 
     /// Answers the waiting client when something is certain, and asks owners for more.
-    mutating func pump(_ id: UInt64, _ ground: inout Ground) {
+    mutating func pump(_ id: UInt64, _ context: inout NodeContext) {
         guard let request = streams[id]?.waiting, var stream = streams[id] else { return }
         let hits = stream.take()
         streams[id] = stream
         if stream.isDone {
-            closeStream(id, &ground)
-            return ground.reply(lastWord(of: stream, id, hits, &ground), to: request)
+            closeStream(id, &context)
+            return context.reply(lastWord(of: stream, id, hits, &context), to: request)
         }
         if !hits.isEmpty {
             streams[id]?.waiting = nil
-            ground.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
+            context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
         }
-        for index in stream.wanted { askForMore(id, index, &ground) }
+        for index in stream.wanted { askForMore(id, index, &context) }
     }
 
     private mutating func lastWord(
-        of stream: GrepStream, _ id: UInt64, _ hits: [DocumentHit], _ ground: inout Ground
+        of stream: GrepStream, _ id: UInt64, _ hits: [DocumentHit], _ context: inout NodeContext
     ) -> Response {
-        let summary = summary(of: stream, ground)
-        for reason in summary.reasons { ground.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
+        let summary = summary(of: stream, context)
+        for reason in summary.reasons { context.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
         guard stream.wasTurnedAway else {
             return .hits(GrepBatch(stream: id, hits: hits, summary: summary))
         }
-        ground.metrics.overloaded += 1
+        context.metrics.overloaded += 1
         return .failure(
             Failure(
                 .overloaded,
@@ -106,15 +107,15 @@ extension Greps {
     }
 
     /// With the names of the nodes that took part, and where the next page begins.
-    private func summary(of stream: GrepStream, _ ground: borrowing Ground) -> GrepSummary {
+    private func summary(of stream: GrepStream, _ context: borrowing NodeContext) -> GrepSummary {
         var summary = stream.finalSummary()
         if summary.limitReached || summary.deadlinePassed,
             let position = stream.position ?? stream.start
         {
-            summary.cursor = cursor(at: position, of: stream.query, ground)
+            summary.cursor = cursor(at: position, of: stream.query, context)
         }
         for index in summary.searches.indices {
-            let member = ground.topology?.members.first { $0.id == summary.searches[index].node }
+            let member = context.topology?.members.first { $0.id == summary.searches[index].node }
             summary.searches[index].name = member?.name ?? ""
         }
         return summary
@@ -122,9 +123,9 @@ extension Greps {
 
     /// What goes on behind a position of a query.
     package func cursor(
-        at position: GrepPosition, of query: GrepQuery, _ ground: borrowing Ground
+        at position: GrepPosition, of query: GrepQuery, _ context: borrowing NodeContext
     ) -> String? {
-        guard let cluster = ground.topology?.clusterID else { return nil }
+        guard let cluster = context.topology?.clusterID else { return nil }
         var position = position
         // An earlier page may have ended within the same document.
         if position.line > 0, let text = query.cursor,
@@ -139,45 +140,46 @@ extension Greps {
 
     /// Looks after one stream from time to time: slow and silent owners, the deadline, an idle
     /// client.
-    mutating func due(_ id: UInt64, _ ground: inout Ground) {
+    mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica)
+    {
         guard let stream = streams[id] else { return }
         if stream.waiting == nil,
-            stream.lastUse + ground.timeouts.idleStream <= ground.now.instant
+            stream.lastUse + context.timeouts.idleStream <= context.now.instant
         {
-            return closeStream(id, &ground)
+            return closeStream(id, &context)
         }
-        if stream.deadline <= ground.now.instant, stream.waiting != nil {
+        if stream.deadline <= context.now.instant, stream.waiting != nil {
             streams[id]?.stop()
-            return pump(id, &ground)
+            return pump(id, &context)
         }
-        for source in stream.sources where source.isWaiting && source.deadline <= ground.now.instant
-        {
-            fail(search: source.search, &ground)
+        for source in stream.sources
+        where source.isWaiting && source.deadline <= context.now.instant {
+            fail(search: source.search, &context, replica)
         }
-        hedge(id, &ground)
-        watch(id, &ground)
+        hedge(id, &context, replica)
+        watch(id, &context)
     }
 
-    private mutating func watch(_ id: UInt64, _ ground: inout Ground) {
+    private mutating func watch(_ id: UInt64, _ context: inout NodeContext) {
         guard let stream = streams[id] else { return }
-        let slow = stream.nextSlow(floor: ground.timeouts.grepHedge) ?? .distantFuture
+        let slow = stream.nextSlow(floor: context.timeouts.grepHedge) ?? .distantFuture
         let times = [
-            ground.now.instant + ground.timeouts.retry, stream.deadline, slow,
+            context.now.instant + context.timeouts.retry, stream.deadline, slow,
         ]
-        guard let due = times.filter({ $0 > ground.now.instant }).min() else { return }
-        ground.deadlines.add(.stream(id), due: due)
+        guard let due = times.filter({ $0 > context.now.instant }).min() else { return }
+        context.timers.add(.stream(id), due: due)
     }
 
-    mutating func closeStream(_ id: UInt64, _ ground: inout Ground) {
+    mutating func closeStream(_ id: UInt64, _ context: inout NodeContext) {
         guard let stream = streams.removeValue(forKey: id) else { return }
-        drop(stream.sources.filter { !$0.isOver }, &ground)
+        drop(stream.sources.filter { !$0.isOver }, &context)
         for source in stream.sources { streamOfSearch[source.search] = nil }
     }
 
     /// The client is gone and so is what it had open.
-    mutating func close(of session: UInt64, _ ground: inout Ground) {
+    mutating func close(of session: UInt64, _ context: inout NodeContext) {
         for id in streams.keys.sorted() where streams[id]?.session == session {
-            closeStream(id, &ground)
+            closeStream(id, &context)
         }
     }
 }

@@ -8,35 +8,38 @@ extension Greps {
     /// hits of others.
     mutating func rest(
         _ partitions: PartitionSet, after: Key?, tried: GrepTrials, for id: UInt64,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard !tried.takesGaps else { return }
-        let pause = ground.timeouts.retry
-        let since = tried.behindSince ?? ground.now.instant
-        guard ground.now.instant < since + pause * 2 else {
+        let pause = context.timeouts.retry
+        let since = tried.behindSince ?? context.now.instant
+        guard context.now.instant < since + pause * 2 else {
             streams[id]?.miss(partitions, .stale)
             // It is said that something may be missing, and all that there is comes.
             var last = GrepTrials(failed: tried.failed)
             last.takesGaps = true
-            return search(partitions, after: after, tried: last, for: id, &ground)
+            return search(partitions, after: after, tried: last, for: id, &context, replica)
         }
         let again = GrepTrials(failed: tried.failed, behindSince: since)
-        let search = ground.nextID()
+        let search = context.nextID()
         streams[id]?.add(
             GrepStream.Source(
                 owner: .none, tried: again, partitions: partitions, search: search, last: after,
-                asked: ground.now.instant, deadline: .distantFuture))
+                asked: context.now.instant, deadline: .distantFuture))
         streamOfSearch[search] = id
-        ground.deadlines.add(.resting(search), due: ground.now.instant + pause)
+        context.timers.add(.resting(search), due: context.now.instant + pause)
     }
 
-    mutating func restDue(_ search: UInt64, _ ground: inout Ground) {
+    mutating func restDue(
+        _ search: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         guard let id = streamOfSearch.removeValue(forKey: search),
             let index = streams[id]?.source(of: search),
             let source = streams[id]?.sources[index]
         else { return }
         streams[id]?.end(index)
-        self.search(source.partitions, after: source.last, tried: source.tried, for: id, &ground)
-        pump(id, &ground)
+        self.search(
+            source.partitions, after: source.last, tried: source.tried, for: id, &context, replica)
+        pump(id, &context)
     }
 }

@@ -9,30 +9,33 @@ struct Indexing {
 
 extension Indexing {
     /// From time to time: which segments have been quiet for long enough?
-    mutating func look(_ ground: inout Ground) {
-        guard ground.configuration.indexesForGrep else { return }
-        ground.store.lookAtSegments()
-        indexNext(&ground)
+    mutating func look(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard context.configuration.indexesForGrep else { return }
+        replica.findIndexableSegments()
+        indexNext(&context, replica)
     }
 
-    private mutating func indexNext(_ ground: inout Ground) {
-        guard !isUnderWay, let order = ground.store.nextToIndex() else { return }
+    private mutating func indexNext(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+    {
+        guard !isUnderWay, let order = replica.store.nextToIndex() else { return }
         isUnderWay = true
-        ground.effects.append(
-            .index(IndexTask(order: order, unitSize: ground.configuration.indexUnitSize)))
+        context.effects.append(
+            .index(IndexTask(order: order, unitSize: context.configuration.indexUnitSize)))
     }
 
     /// The segment may have been freed meanwhile, or its memory be needed for something else.
-    mutating func onIndexed(_ report: IndexReport, _ ground: inout Ground) {
+    mutating func onIndexed(
+        _ report: IndexReport, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         isUnderWay = false
-        if let damaged = report.damaged { ground.salvage(damaged) }
+        if let damaged = report.damaged { replica.salvage(damaged, &context) }
         guard let index = report.index else { return }
-        ground.metrics.grep.indexedBytes += UInt64(index.covered)
-        if ground.store.attach(index, to: report.order) {
-            ground.metrics.grep.indexesBuilt += 1
+        context.metrics.grep.indexedBytes += UInt64(index.covered)
+        if replica.attach(index, to: report.order) {
+            context.metrics.grep.indexesBuilt += 1
         } else {
-            ground.metrics.grep.indexesDiscarded += 1
+            context.metrics.grep.indexesDiscarded += 1
         }
-        indexNext(&ground)
+        indexNext(&context, replica)
     }
 }

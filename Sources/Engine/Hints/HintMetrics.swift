@@ -24,7 +24,7 @@ extension MetricsReport {
                 ("queued", counts.queued), ("replayed", counts.replayed),
                 ("expired", counts.expired), ("dropped", counts.dropped),
             ] {
-                report.text += "grepvine_hints_total{owner=\"\(node.ground.name(of: owner))\","
+                report.text += "grepvine_hints_total{owner=\"\(node.context.name(of: owner))\","
                 report.text += "event=\"\(event)\"} \(count)\n"
             }
         }

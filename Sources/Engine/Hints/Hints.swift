@@ -62,78 +62,83 @@ struct Hints {
 /// sends it once they are back.
 extension Hints {
     /// The write is answered, and these owners may still lack it.
-    mutating func keep(of write: PendingWrite, for owners: [NodeID], _ ground: inout Ground) {
+    mutating func keep(of write: PendingWrite, for owners: [NodeID], _ context: inout NodeContext) {
         let hint = Hint(
             key: write.key, version: write.coordinator.version, partition: write.partition,
-            record: write.record, began: ground.now.instant)
+            record: write.record, began: context.now.instant)
         for owner in owners {
             // What this node had no room for itself it finds at the others.
-            if owner == ground.id {
-                ground.markDirty(write.partition)
+            if owner == context.id {
+                context.markDirty(write.partition)
             } else {
-                keep(hint, for: owner, &ground)
+                keep(hint, for: owner, &context)
             }
         }
     }
 
     /// A client that coordinated a write says that an owner missed it. False for what says nothing.
     /// The record is this node's own; when that is newer, whoever wrote it cares for it.
-    mutating func keep(ofClient body: UnsafeRawBufferPointer, _ ground: inout Ground) -> Bool {
+    mutating func keep(
+        ofClient body: UnsafeRawBufferPointer, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
         guard let missed = MissedMessage(decoding: body) else { return false }
         let partition = Partition(of: missed.key)
-        guard missed.owner != ground.id, ground.isOwner(of: partition),
-            ground.topology?.isOwner(missed.owner, of: partition) == true
+        guard missed.owner != context.id, context.isOwner(of: partition),
+            context.topology?.isOwner(missed.owner, of: partition) == true
         else { return true }
         missed.key.bytes.withUnsafeBytes { bytes in
-            let hash = ground.store.hash(of: bytes, partition: partition)
-            guard let record = ground.store.find(bytes, hash), record.version == missed.version,
+            let hash = replica.store.hash(of: bytes, partition: partition)
+            guard let record = replica.store.find(bytes, hash), record.version == missed.version,
                 record.isWholeSound
             else { return }
             let hint = Hint(
                 key: missed.key, version: missed.version, partition: partition,
-                record: Array(record.encoded), began: ground.now.instant)
-            keep(hint, for: missed.owner, &ground)
+                record: Array(record.encoded), began: context.now.instant)
+            keep(hint, for: missed.owner, &context)
         }
         return true
     }
 
-    private mutating func keep(_ hint: Hint, for owner: NodeID, _ ground: inout Ground) {
-        for dropped in add(hint, for: owner, ground.configuration.hints) {
-            ground.markDirty(dropped.partition, at: dropped.owner)
+    private mutating func keep(_ hint: Hint, for owner: NodeID, _ context: inout NodeContext) {
+        for dropped in add(hint, for: owner, context.configuration.hints) {
+            context.markDirty(dropped.partition, at: dropped.owner)
         }
     }
 
     /// A connection to the owner is there.
-    mutating func welcome(_ owner: NodeID, _ ground: inout Ground) {
+    mutating func welcome(_ owner: NodeID, _ context: inout NodeContext) {
         guard targets[owner] != nil else { return }
         update(owner) { target in
             target.welcome()
             target.isTold = target.missed.isEmpty
         }
-        tell(owner, &ground)
-        replay(to: owner, &ground)
+        tell(owner, &context)
+        replay(to: owner, &context)
     }
 
     /// Who asks the owner alone must not get less than there is (G2).
-    private mutating func tell(_ owner: NodeID, _ ground: inout Ground) {
-        guard let target = targets[owner], !target.isTold, ground.isReachable(owner) else { return }
-        if ground.send(BehindMessage(owner, target.missed), 0, to: owner) {
+    private mutating func tell(_ owner: NodeID, _ context: inout NodeContext) {
+        guard let target = targets[owner], !target.isTold, context.isReachable(owner) else {
+            return
+        }
+        if context.send(BehindMessage(owner, target.missed), 0, to: owner) {
             update(owner) { $0.isTold = true }
         }
     }
 
     /// Sends as much as the owner may have to answer at a time.
-    private mutating func replay(to owner: NodeID, _ ground: inout Ground) {
-        guard ground.isReachable(owner), !isEmpty(for: owner) else { return }
-        while let hint = update(owner, { $0.takeNext(now: ground.now.instant) }) {
-            let number = ground.nextID()
-            let deadline = ground.now.instant + ground.timeouts.operation
+    private mutating func replay(to owner: NodeID, _ context: inout NodeContext) {
+        guard context.isReachable(owner), !isEmpty(for: owner) else { return }
+        while let hint = update(owner, { $0.takeNext(now: context.now.instant) }) {
+            let number = context.nextID()
+            let deadline = context.now.instant + context.timeouts.operation
             update(owner) { $0.sending(hint, number, deadline: deadline) }
             let body = WriteMessage(expected: nil).encoded(with: hint.record)
-            guard ground.send(.write, number, body, to: owner, deadline: deadline) else {
+            guard context.send(.write, number, body, to: owner, deadline: deadline) else {
                 return update(owner) { target in
                     target.putBack(number)
-                    target.backOff(now: ground.now.instant)
+                    target.backOff(now: context.now.instant)
                 }
             }
         }
@@ -142,21 +147,21 @@ extension Hints {
     /// An owner's answer to a write that nobody waits for any more: to a hint, if it is one.
     mutating func onWriteReply(
         _ reply: WriteCoordinator.Reply, of number: UInt64, from owner: NodeID,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) {
         guard let hint = targets[owner]?.sent[number]?.hint else { return }
         // It came too late, and what owners took of it is theirs to reconcile (T3).
-        if case .fenced = reply { ground.markDirty(hint.partition, at: owner) }
+        if case .fenced = reply { context.markDirty(hint.partition, at: owner) }
         update(owner) { target in
             switch reply {
             case .accepted, .held, .superseded, .forgotten, .fenced, .notOwner:
                 target.finish(number)
             case .overloaded, .promised, .refused, .unreachable, .lost:
                 target.putBack(number)
-                target.backOff(now: ground.now.instant)
+                target.backOff(now: context.now.instant)
             }
         }
-        replay(to: owner, &ground)
+        replay(to: owner, &context)
     }
 
     /// The connection broke: nothing that was sent counts.
@@ -166,18 +171,18 @@ extension Hints {
     }
 
     /// Goes on where an owner did not answer or was left in peace, and ends what is too old.
-    mutating func tend(_ ground: inout Ground) {
-        for owner in owners { tell(owner, &ground) }
+    mutating func tend(_ context: inout NodeContext) {
+        for owner in owners { tell(owner, &context) }
         for owner in waiting {
-            let oldest = ground.now.instant - ground.configuration.hints.age
+            let oldest = context.now.instant - context.configuration.hints.age
             let expired = update(owner) { target in
-                let overdue = target.overdue(at: ground.now.instant)
+                let overdue = target.overdue(at: context.now.instant)
                 for number in overdue { target.putBack(number) }
-                if !overdue.isEmpty { target.backOff(now: ground.now.instant) }
+                if !overdue.isEmpty { target.backOff(now: context.now.instant) }
                 return target.expire(before: oldest)
             }
-            for partition in expired { ground.markDirty(partition, at: owner) }
-            replay(to: owner, &ground)
+            for partition in expired { context.markDirty(partition, at: owner) }
+            replay(to: owner, &context)
         }
     }
 }

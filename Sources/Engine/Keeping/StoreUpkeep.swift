@@ -18,31 +18,45 @@ struct StoreUpkeep {
     private static let pause = Duration.milliseconds(2)
 
     /// A new round: called every tenth of a second, which fifty slices fit into.
-    mutating func begin(_ ground: inout Ground) {
-        ground.store.tendSpare()
-        ground.prepareEviction()
+    mutating func begin(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+        store.tendSpare()
+        prepareEviction(&store, context)
         cleaning = 1 << 20
-        expiring = ground.store.expiryBudget()
+        expiring = store.expiryBudget()
         expirySlice = expiring / 40
         evicting = 4 << 20
-        goOn(&ground)
+        goOn(&store, context)
     }
 
-    mutating func goOn(_ ground: inout Ground) {
-        let past = ground.certainlyPast()
+    mutating func goOn(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+        let past = context.certainlyPast()
         if cleaning > 0 {
-            let done = ground.store.clean(budget: 32 << 10, now: past)
+            let done = store.clean(budget: 32 << 10, now: past)
             cleaning = done == 0 ? 0 : cleaning - done
         }
         if expiring > 0 {
-            let done = ground.store.expire(budget: expirySlice, now: past)
+            let done = store.expire(budget: expirySlice, now: past)
             expiring = done == 0 ? 0 : expiring - done
         }
         if evicting > 0 {
-            let done = ground.store.evict(budget: 96 << 10, now: past)
+            let done = store.evict(budget: 96 << 10, now: past)
             evicting = done == 0 ? 0 : evicting - done
         }
         let isOver = max(cleaning, expiring, evicting) <= 0
-        next = isOver ? .distantFuture : ground.now.instant + Self.pause
+        next = isOver ? .distantFuture : context.now.instant + Self.pause
+    }
+
+    /// Ten times a second: who leads may have changed, and idle times are for catching up.
+    private func prepareEviction(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+        // With a disk values leave memory, and nobody else needs to know.
+        guard context.configuration.limits.eviction == .s3fifo, let topology = context.topology
+        else { return }
+        let owned = topology.partitions(ownedBy: context.id)
+        let reachable = topology.members.map { context.isReachable($0.id) }
+        let led = owned.filter { partition in
+            let first = topology.ownerIndexes(of: partition).first { reachable[Int($0)] }
+            return first.map { topology.members[Int($0)].id } == context.id
+        }
+        store.setEviction(owned: owned, led: led, tells: topology.ownersPerPartition > 1)
     }
 }

@@ -47,7 +47,7 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.keyring.onKeyringState(self, envelope.request, from: envelope.sender, &node.ground)
+        node.keyring.onKeyringState(self, envelope.request, from: envelope.sender, &node.context)
     }
 }
 
@@ -58,7 +58,7 @@ enum KeyringOfferMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.keyring.onKeyringOffer(body, envelope.request, from: envelope.sender, &node.ground)
+        node.keyring.onKeyringOffer(body, envelope.request, from: envelope.sender, &node.context)
         return true
     }
 }

@@ -68,7 +68,8 @@ struct KeysMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.keyQueries.onKeys(self, envelope.request, from: envelope.sender, &node.ground)
+        node.keyQueries.onKeys(
+            self, envelope.request, from: envelope.sender, &node.context, node.replica)
     }
 }
 
@@ -99,6 +100,7 @@ extension KeysPage: DecodedMessage {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.keyQueries.onKeysReply(self, envelope.request, from: envelope.sender, &node.ground)
+        node.keyQueries.onKeysReply(
+            self, envelope.request, from: envelope.sender, &node.context, node.replica)
     }
 }

@@ -60,64 +60,73 @@ package struct KeyQueries {
 extension KeyQueries {
     /// The node that speaks for a partition's keys: this one, or the first that can be reached.
     private func speaker(
-        for partition: Partition, _ attempt: Attempt, _ ground: borrowing Ground
+        for partition: Partition, _ attempt: Attempt, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> NodeID? {
-        if ground.isOwner(of: partition),
-            canTell(of: partition, takesGaps: attempt.takesGaps, ground)
+        if context.isOwner(of: partition),
+            canTell(of: partition, takesGaps: attempt.takesGaps, context, replica)
         {
-            return ground.id
+            return context.id
         }
-        return ground.topology?.owners(of: partition).first {
-            $0 != ground.id && ground.isReachable($0) && !attempt.behind.contains($0)
+        return context.topology?.owners(of: partition).first {
+            $0 != context.id && context.isReachable($0) && !attempt.behind.contains($0)
                 && !attempt.silent.contains($0)
         }
     }
 
     private func canTell(
-        of partition: Partition, takesGaps: Bool, _ ground: borrowing Ground
+        of partition: Partition, takesGaps: Bool, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> Bool {
-        takesGaps ? ground.isInSync(partition) : ground.isWhole(partition)
+        let state = replica.state(of: partition, context)
+        return takesGaps ? state.countsForQuorum : state == .inSync
     }
 
     /// Clients of Redis Cluster ask every master and put the answers together, so there a node
     /// tells of the keys that it is shown as the master of.
-    private func tellsOf(_ partition: Partition, _ ground: borrowing Ground) -> Bool {
-        ground.configuration.respMode == .proxy || ground.master(of: partition) == ground.id
+    private func tellsOf(
+        _ partition: Partition, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        context.configuration.respMode == .proxy
+            || context.master(of: partition, replica) == context.id
     }
 
-    package mutating func count(_ request: RequestID, _ ground: inout Ground) {
-        count(request, Attempt(deadline: ground.endOfOperation), &ground)
+    package mutating func count(
+        _ request: RequestID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        count(request, Attempt(deadline: context.endOfOperation), &context, replica)
     }
 
     private mutating func count(
-        _ request: RequestID, _ attempt: Attempt, _ ground: inout Ground
+        _ request: RequestID, _ attempt: Attempt, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         var attempt = attempt
         var parts: [NodeID: PartitionSet] = [:]
-        for partition in Partition.all where tellsOf(partition, ground) {
-            guard let speaker = speaker(for: partition, attempt, ground) else {
+        for partition in Partition.all where tellsOf(partition, context, replica) {
+            guard let speaker = speaker(for: partition, attempt, context, replica) else {
                 guard attempt.relax() else {
-                    return ground.reply(.failure(Self.noOwner(of: partition)), to: request)
+                    return context.reply(.failure(Self.noOwner(of: partition)), to: request)
                 }
-                return count(request, attempt, &ground)
+                return count(request, attempt, &context, replica)
             }
             parts[speaker, default: PartitionSet()].insert(partition)
         }
-        let id = ground.nextID()
+        let id = context.nextID()
         var query = Query(request: request, waiting: [], attempt: attempt)
-        query.page.count = parts[ground.id].map { liveKeys(in: $0, ground) } ?? 0
-        for peer in parts.keys.sorted() where peer != ground.id {
-            ask(peer, .count(parts[peer]!), for: &query, id, &ground)
+        query.page.count = parts[context.id].map { liveKeys(in: $0, replica) } ?? 0
+        for peer in parts.keys.sorted() where peer != context.id {
+            ask(peer, .count(parts[peer]!), for: &query, id, &context)
         }
-        wait(for: query, id, &ground)
+        wait(for: query, id, &context)
     }
 
     private func ask(
         _ peer: NodeID, _ question: KeysMessage.Question, for query: inout Query, _ id: UInt64,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) {
-        let takesGaps = query.attempt.takesGaps && ground.knowsGaps(peer)
-        if ground.send(
+        let takesGaps = query.attempt.takesGaps && context.knowsGaps(peer)
+        if context.send(
             KeysMessage(question, takesGaps: takesGaps), id, to: peer,
             deadline: query.attempt.deadline)
         {
@@ -133,78 +142,82 @@ extension KeyQueries {
     /// A page of keys from where a cursor says; 0 begins.
     package mutating func scan(
         from cursor: UInt64, limit: Int, kind: UInt8? = nil, _ request: RequestID,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         scan(
             PageQuestion(cursor: cursor, limit: limit, kind: kind), request,
-            Attempt(deadline: ground.endOfOperation), &ground)
+            Attempt(deadline: context.endOfOperation), &context, replica)
     }
 
     private mutating func scan(
-        _ asked: PageQuestion, _ request: RequestID, _ attempt: Attempt, _ ground: inout Ground
+        _ asked: PageQuestion, _ request: RequestID, _ attempt: Attempt,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let cursor = ScanCursor(asked.cursor) else {
-            return ground.reply(.failure(Failure(.badCursor, "invalid cursor")), to: request)
+            return context.reply(.failure(Failure(.badCursor, "invalid cursor")), to: request)
         }
         var attempt = attempt
         var query = Query(request: request, waiting: [], asked: asked, attempt: attempt)
         var partition = cursor.partition
         if asked.cursor == 0 {
-            guard let first = firstTold(from: 0, ground) else {
-                return ground.effects.append(.keys(query.page, request))
+            guard let first = firstTold(from: 0, context, replica) else {
+                return context.effects.append(.keys(query.page, request))
             }
             partition = first
-        } else if cursor.order != ScanCursor.order(of: ground.id, since: ground.bootEpoch),
-            !tellsOf(partition, ground)
+        } else if cursor.order != ScanCursor.order(of: context.id, since: context.bootEpoch),
+            !tellsOf(partition, context, replica)
         {
-            return ground.reply(.failure(Self.foreignCursor(asked.cursor)), to: request)
+            return context.reply(.failure(Self.foreignCursor(asked.cursor)), to: request)
         }
-        let holder = cursor.place == 0 ? nil : holder(of: cursor, attempt, ground)
-        guard let speaker = holder ?? speaker(for: partition, attempt, ground) else {
+        let holder = cursor.place == 0 ? nil : holder(of: cursor, attempt, context, replica)
+        guard let speaker = holder ?? speaker(for: partition, attempt, context, replica) else {
             guard attempt.relax() else {
-                return ground.reply(.failure(Self.noOwner(of: partition)), to: request)
+                return context.reply(.failure(Self.noOwner(of: partition)), to: request)
             }
-            return scan(asked, request, attempt, &ground)
+            return scan(asked, request, attempt, &context, replica)
         }
         let start = holder == nil ? ScanCursor.start(of: partition) : cursor.hash
-        let id = ground.nextID()
-        if speaker == ground.id {
-            query.page = keys(from: start, asked, attempt, ground)
+        let id = context.nextID()
+        if speaker == context.id {
+            query.page = keys(from: start, asked, attempt, context, replica)
         } else {
             query.partition = partition
             let limit = UInt32(asked.limit)
             ask(
                 speaker, .page(cursor: start, limit: limit, kind: asked.kind), for: &query, id,
-                &ground)
+                &context)
         }
-        wait(for: query, id, &ground)
+        wait(for: query, id, &context)
     }
 
-    package func anyNumber(_ ground: inout Ground) -> UInt64 {
-        Mix.fold(ground.nextID(), ground.clock.origin)
+    package func anyNumber(_ context: inout NodeContext) -> UInt64 {
+        Mix.fold(context.nextID(), context.clock.origin)
     }
 
     /// Where a walk may begin that looks for any key.
-    package mutating func anyCursor(_ ground: inout Ground) -> UInt64 {
-        let told = Partition.all.filter { tellsOf($0, ground) }
+    package mutating func anyCursor(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> UInt64
+    {
+        let told = Partition.all.filter { tellsOf($0, context, replica) }
         guard !told.isEmpty else { return 0 }
-        let place = Int(anyNumber(&ground) % UInt64(told.count))
-        let hash = ScanCursor.start(of: told[place]) | anyNumber(&ground) >> 10
-        return ScanCursor(hash, of: ground.id, since: ground.bootEpoch).number
+        let place = Int(anyNumber(&context) % UInt64(told.count))
+        let hash = ScanCursor.start(of: told[place]) | anyNumber(&context) >> 10
+        return ScanCursor(hash, of: context.id, since: context.bootEpoch).number
     }
 
     /// The owner in whose order a cursor is a place, if it is still there and can tell.
     private func holder(
-        of cursor: ScanCursor, _ attempt: Attempt, _ ground: borrowing Ground
+        of cursor: ScanCursor, _ attempt: Attempt, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> NodeID? {
-        ground.topology?.owners(of: cursor.partition).first { owner in
+        context.topology?.owners(of: cursor.partition).first { owner in
             let epoch =
-                owner == ground.id ? ground.bootEpoch : ground.gossip.member(owner)?.bootEpoch
-            return ground.isReachable(owner)
+                owner == context.id ? context.bootEpoch : context.gossip.member(owner)?.bootEpoch
+            return context.isReachable(owner)
                 && epoch.map { ScanCursor.order(of: owner, since: $0) } == cursor.order
                 && !attempt.behind.contains(owner) && !attempt.silent.contains(owner)
-                && (owner != ground.id || attempt.takesGaps
-                    || !ground.missed.contains(cursor.partition))
+                && (owner != context.id || attempt.takesGaps
+                    || !replica.state(of: cursor.partition, context).hasMissedWrites)
         }
     }
 
@@ -216,65 +229,76 @@ extension KeyQueries {
     }
 
     /// The next partition that this node tells of.
-    private func firstTold(from number: Int, _ ground: borrowing Ground) -> Partition? {
-        Partition.all.dropFirst(number).first { tellsOf($0, ground) }
+    private func firstTold(
+        from number: Int, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Partition? {
+        Partition.all.dropFirst(number).first { tellsOf($0, context, replica) }
     }
 
     /// The cursor behind a partition.
-    private func cursor(after partition: Partition, _ ground: borrowing Ground) -> UInt64 {
-        guard let next = firstTold(from: Int(partition.number) + 1, ground) else { return 0 }
-        return ScanCursor(ScanCursor.start(of: next), of: ground.id, since: ground.bootEpoch).number
+    private func cursor(
+        after partition: Partition, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> UInt64 {
+        guard let next = firstTold(from: Int(partition.number) + 1, context, replica) else {
+            return 0
+        }
+        return ScanCursor(ScanCursor.start(of: next), of: context.id, since: context.bootEpoch)
+            .number
     }
 
-    private mutating func wait(for query: Query, _ id: UInt64, _ ground: inout Ground) {
+    private mutating func wait(for query: Query, _ id: UInt64, _ context: inout NodeContext) {
         if query.waiting.isEmpty {
-            ground.effects.append(.keys(query.page, query.request))
+            context.effects.append(.keys(query.page, query.request))
         } else {
             table[id] = query
             // What an owner is asked takes it milliseconds, and others know the same.
             let end = query.attempt.deadline
-            let due = ground.now.instant + ground.timeouts.retry
-            ground.deadlines.add(.keys(id), due: query.attempt.isLast ? end : min(due, end))
+            let due = context.now.instant + context.timeouts.retry
+            context.timers.add(.keys(id), due: query.attempt.isLast ? end : min(due, end))
         }
     }
 
-    private func liveKeys(in partitions: PartitionSet, _ ground: borrowing Ground) -> UInt64 {
-        UInt64(partitions.elements.reduce(0) { $0 + ground.store.liveKeys(in: $1) })
+    private func liveKeys(in partitions: PartitionSet, _ replica: borrowing LocalReplica) -> UInt64
+    {
+        UInt64(partitions.elements.reduce(0) { $0 + replica.store.liveKeys(in: $1) })
     }
 
     /// Pages of this node's partitions from the cursor on, until there are enough keys or a
     /// partition of another speaker begins.
     private func keys(
-        from start: UInt64, _ asked: PageQuestion, _ attempt: Attempt, _ ground: borrowing Ground
+        from start: UInt64, _ asked: PageQuestion, _ attempt: Attempt,
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> KeysPage {
         var page = KeysPage()
         var partition = KeyHash(bits: start).partition
         var rest = addKeys(
-            from: start, in: partition, limit: asked.limit, kind: asked.kind, to: &page, ground)
+            from: start, in: partition, limit: asked.limit, kind: asked.kind, to: &page, context,
+            replica)
         while rest == nil, page.keys.count < asked.limit,
-            let next = firstTold(from: Int(partition.number) + 1, ground),
-            speaker(for: next, attempt, ground) == ground.id
+            let next = firstTold(from: Int(partition.number) + 1, context, replica),
+            speaker(for: next, attempt, context, replica) == context.id
         {
             partition = next
             rest = addKeys(
                 from: ScanCursor.start(of: next), in: next, limit: asked.limit, kind: asked.kind,
-                to: &page, ground)
+                to: &page, context, replica)
         }
         page.cursor =
-            rest.map { ScanCursor($0, of: ground.id, since: ground.bootEpoch).number }
-            ?? cursor(after: partition, ground)
+            rest.map { ScanCursor($0, of: context.id, since: context.bootEpoch).number }
+            ?? cursor(after: partition, context, replica)
         return page
     }
 
     /// Gives back where the partition goes on; nil at its end.
     private func addKeys(
         from start: UInt64, in partition: Partition, limit: Int, kind: UInt8?,
-        to page: inout KeysPage, _ ground: borrowing Ground
+        to page: inout KeysPage, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> UInt64? {
         var bytes = 0
-        return ground.store.scan(from: start, in: partition, limit: limit - page.keys.count) {
+        return replica.store.scan(from: start, in: partition, limit: limit - page.keys.count) {
             record in
-            guard record.isLive(at: ground.now.wall), !record.contentType.isHidden,
+            guard record.isLive(at: context.now.wall), !record.contentType.isHidden,
                 kind ?? record.contentType.kind == record.contentType.kind
             else { return true }
             page.keys.append(Key(Array(record.key)))
@@ -287,30 +311,35 @@ extension KeyQueries {
     private static let mostKeyBytes = 4 << 20
 
     mutating func onKeys(
-        _ message: KeysMessage, _ id: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: KeysMessage, _ id: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         let takesGaps = message.takesGaps
         var page = KeysPage.refusal
         switch message.question {
         case .count(let partitions)
-        where partitions.elements.allSatisfy({ canTell(of: $0, takesGaps: takesGaps, ground) }):
-            page.count = liveKeys(in: partitions, ground)
+        where partitions.elements.allSatisfy({
+            canTell(of: $0, takesGaps: takesGaps, context, replica)
+        }):
+            page.count = liveKeys(in: partitions, replica)
         case .page(let cursor, let limit, let kind)
-        where canTell(of: KeyHash(bits: cursor).partition, takesGaps: takesGaps, ground):
-            page = keysForPeer(from: cursor, limit: Int(limit), kind: kind, ground)
+        where canTell(of: KeyHash(bits: cursor).partition, takesGaps: takesGaps, context, replica):
+            page = keysForPeer(from: cursor, limit: Int(limit), kind: kind, context, replica)
         case .count, .page: break
         }
-        _ = ground.send(page, id, to: peer)
+        _ = context.send(page, id, to: peer)
     }
 
     /// One partition only: the asker decides who speaks for the next.
     private func keysForPeer(
-        from cursor: UInt64, limit: Int, kind: UInt8?, _ ground: borrowing Ground
+        from cursor: UInt64, limit: Int, kind: UInt8?, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> KeysPage {
         var page = KeysPage()
         let partition = KeyHash(bits: cursor).partition
         let rest = addKeys(
-            from: cursor, in: partition, limit: min(limit, 10_000), kind: kind, to: &page, ground)
+            from: cursor, in: partition, limit: min(limit, 10_000), kind: kind, to: &page, context,
+            replica)
         let next = Int(partition.number) + 1
         page.cursor =
             rest
@@ -320,68 +349,76 @@ extension KeyQueries {
     }
 
     mutating func onKeysReply(
-        _ page: KeysPage, _ id: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ page: KeysPage, _ id: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         guard var query = table[id], query.waiting.contains(peer) else { return }
         if page == .refusal {
             query.attempt.behind.insert(peer)
-            return again(id, query, &ground)
+            return again(id, query, &context, replica)
         }
         query.waiting.removeAll { $0 == peer }
         query.page.count += page.count
         query.page.keys += page.keys
         if let partition = query.partition {
-            query.page.cursor = cursor(page.cursor, in: partition, of: peer, ground)
+            query.page.cursor = cursor(page.cursor, in: partition, of: peer, context, replica)
         }
         table[id] = query
-        if query.waiting.isEmpty { finish(id, &ground) }
+        if query.waiting.isEmpty { finish(id, &context) }
     }
 
     /// For a client, of what a peer says about a page of a partition.
     private func cursor(
-        _ hash: UInt64, in partition: Partition, of peer: NodeID, _ ground: borrowing Ground
+        _ hash: UInt64, in partition: Partition, of peer: NodeID, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> UInt64 {
         guard hash != 0, KeyHash(bits: hash).partition == partition,
-            let epoch = ground.gossip.member(peer)?.bootEpoch
-        else { return cursor(after: partition, ground) }
+            let epoch = context.gossip.member(peer)?.bootEpoch
+        else { return cursor(after: partition, context, replica) }
         return ScanCursor(hash, of: peer, since: epoch).number
     }
 
     /// Others are asked what some did not tell.
-    private mutating func again(_ id: UInt64, _ query: Query, _ ground: inout Ground) {
+    private mutating func again(
+        _ id: UInt64, _ query: Query, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
         table[id] = nil
         if let asked = query.asked {
-            scan(asked, query.request, query.attempt, &ground)
+            scan(asked, query.request, query.attempt, &context, replica)
         } else {
-            count(query.request, query.attempt, &ground)
+            count(query.request, query.attempt, &context, replica)
         }
     }
 
     /// The connection to a node broke: its answers will not come.
-    mutating func failAll(at peer: NodeID, _ ground: inout Ground) {
+    mutating func failAll(
+        at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         for id in table.keys.sorted() {
             guard var query = table[id], query.waiting.contains(peer) else { continue }
             query.attempt.silent.insert(peer)
-            again(id, query, &ground)
+            again(id, query, &context, replica)
         }
     }
 
     /// Some gave no answer for a while.
-    mutating func due(_ id: UInt64, _ ground: inout Ground) {
+    mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica)
+    {
         guard var query = table[id] else { return }
-        guard query.attempt.deadline <= ground.now.instant else {
+        guard query.attempt.deadline <= context.now.instant else {
             query.attempt.silent.formUnion(query.waiting)
-            return again(id, query, &ground)
+            return again(id, query, &context, replica)
         }
         table[id] = nil
-        let names = query.waiting.map { ground.name(of: $0) }.joined(separator: ", ")
-        ground.reply(
+        let names = query.waiting.map { context.name(of: $0) }.joined(separator: ", ")
+        context.reply(
             .failure(Failure(.timedOut, "no answer from \(names) about its keys")),
             to: query.request)
     }
 
-    private mutating func finish(_ id: UInt64, _ ground: inout Ground) {
+    private mutating func finish(_ id: UInt64, _ context: inout NodeContext) {
         guard let query = table.removeValue(forKey: id) else { return }
-        ground.effects.append(.keys(query.page, query.request))
+        context.effects.append(.keys(query.page, query.request))
     }
 }

@@ -33,7 +33,7 @@ struct ScanCursor: Hashable {
     }
 
     static func order(of owner: NodeID, since bootEpoch: UInt64) -> UInt64 {
-        Ground.origin(owner, bootEpoch) >> (64 - orderBits)
+        NodeContext.origin(owner, bootEpoch) >> (64 - orderBits)
     }
 
     /// What clients are given.

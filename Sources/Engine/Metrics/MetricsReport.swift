@@ -149,12 +149,12 @@ package enum MetricsReport {
             "recovering_partitions",
             "Partitions (key shards) that this node is still restoring from other replicas, as "
                 + "after a restart. Its copies of these do not count toward read quorums.",
-            node.ground.unsynced)
+            node.replica.unsynced)
         report.gauge(
             "behind_partitions",
             "Partitions (key shards) for which this node may be missing writes that other "
                 + "replicas have acknowledged.",
-            node.ground.missed.count)
+            node.replica.partitions.behindCount)
         report.gauge(
             "sync_pulls",
             "Recovery transfers to this node that are running or queued, one per partition (key "
@@ -221,7 +221,7 @@ package enum MetricsReport {
             "clock_refused_total",
             "Received timestamps that this node rejected as more than 500 ms in the future. An "
                 + "increase indicates clock skew.",
-            node.ground.clock.refused)
+            node.context.clock.refused)
     }
 
     private static func sealing(_ node: borrowing Node, _ report: inout Report) {

@@ -34,27 +34,27 @@ struct LostPieces {
 }
 
 extension Operations {
-    mutating func tendPieces(_ ground: inout Ground) {
-        guard lostPieces.next <= ground.now.instant else { return }
-        lostPieces.next = ground.now.instant + LostPieces.interval
-        lostPieces.known += ground.store.takeNewPieces()
-        guard !lostPieces.known.isEmpty, ground.isSoleOwner || ground.time.isKnown else { return }
+    mutating func tendPieces(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard lostPieces.next <= context.now.instant else { return }
+        lostPieces.next = context.now.instant + LostPieces.interval
+        lostPieces.known += replica.takeNewPieces()
+        guard !lostPieces.known.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
         // What is younger may belong to a command that is under way.
-        let latest = ground.now.wall + (.zero - ground.timeouts.operation * 4)
-        let due = lostPieces.takeDue { ground.liveVersion(of: $0, Partition(of: $0)) != nil }
+        let latest = context.now.wall + (.zero - context.timeouts.operation * 4)
+        let due = lostPieces.takeDue { replica.liveVersion(of: $0, Partition(of: $0)) != nil }
         var lists: [Key: Set<[UInt8]>] = [:]
         var left: [Key] = []
         for piece in due {
             guard let (list, name) = LongList.list(of: piece) else { continue }
             let partition = Partition(of: piece)
-            guard let version = ground.liveVersion(of: piece, partition) else { continue }
+            guard let version = replica.liveVersion(of: piece, partition) else { continue }
             if lists[list] == nil {
-                let record = ground.stored(list, partition)
-                let isLive = record?.isLive(at: ground.now.wall) ?? false
+                let record = replica.stored(list, partition, &context)
+                let isLive = record?.isLive(at: context.now.wall) ?? false
                 lists[list] = Set(isLive ? record.map { LongList.names(in: $0.value) } ?? [] : [])
             }
             if version.clock.wall >= latest || lists[list]?.contains(name) == true
-                || leader(of: partition, ground) != ground.id
+                || leader(of: partition, context, replica) != context.id
             {
                 left.append(piece)
             } else {
@@ -64,12 +64,12 @@ extension Operations {
         lostPieces.known += left
         // The list is written once more as it is, so that no write that names them still comes.
         for list in lostPieces.suspected.keys.sorted() where lines[list] == nil {
-            settle(list, asker: .piecesOf(list), &ground)
+            settle(list, asker: .piecesOf(list), &context, &replica)
         }
     }
 
     /// What a majority holds of a list some pieces of which seem to be lost.
-    mutating func clear(_ list: Key, holding response: Response, _ ground: inout Ground) {
+    mutating func clear(_ list: Key, holding response: Response, _ context: inout NodeContext) {
         guard let pieces = lostPieces.suspected.removeValue(forKey: list) else { return }
         guard case .operated(let reply, _) = response else {
             lostPieces.known += pieces
@@ -79,11 +79,11 @@ extension Operations {
         if case .bytes(let text) = reply { names = Set(LongList.names(in: text)) }
         let lost = pieces.compactMap { LongList.list(of: $0)?.name }.filter { !names.contains($0) }
         lostPieces.known += pieces
-        ground.deletePieces(lost, of: list)
+        context.deletePieces(lost, of: list)
     }
 }
 
-extension Ground {
+extension LocalReplica {
     /// The version of a value that this node stores; nil when there is none.
     fileprivate func liveVersion(of key: Key, _ partition: Partition) -> Version? {
         key.bytes.withUnsafeBytes { bytes in

@@ -21,7 +21,8 @@ struct OperateMessage: DecodedMessage {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.operations.onOperate(
-            operation, on: key, envelope.header, from: envelope.sender, &node.ground)
+            operation, on: key, envelope.header, from: envelope.sender, &node.context, &node.replica
+        )
     }
 }
 
@@ -48,7 +49,7 @@ struct OperateReplyMessage: DecodedMessage {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.operations.onOperateReply(
-            response, of: envelope.request, from: envelope.sender, &node.ground)
+            response, of: envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -59,11 +60,11 @@ extension PromiseMessage: PeerMessage {
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
         guard let (promise, key) = decode(body) else { return false }
-        if node.ground.grant(promise, on: key, Slot(of: key.bytes).partition) {
-            let reply = node.ground.replicaRead(key, wantsValue: promise.wantsValue)
-            _ = node.ground.send(.readReply, envelope.request, reply.body, to: envelope.sender)
+        if node.replica.grant(promise, on: key, Slot(of: key.bytes).partition, &node.context) {
+            let reply = node.replica.replicaRead(key, wantsValue: promise.wantsValue, &node.context)
+            _ = node.context.send(.readReply, envelope.request, reply.body, to: envelope.sender)
         } else {
-            _ = node.ground.send(PromiseRefusedMessage(), envelope.request, to: envelope.sender)
+            _ = node.context.send(PromiseRefusedMessage(), envelope.request, to: envelope.sender)
         }
         return true
     }
@@ -75,7 +76,8 @@ struct PromiseRefusedMessage: EmptyMessage {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.reads.fail(
-            .refused(.conflict), of: envelope.request, from: envelope.sender, &node.ground)
+            .refused(.conflict), of: envelope.request, from: envelope.sender, &node.context,
+            &node.replica)
     }
 }
 
@@ -97,6 +99,6 @@ struct PromiseOverMessage: DecodedMessage {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.ground.releasePromise(ballot, on: key, Partition(of: key))
+        node.replica.releasePromise(ballot, on: key, Partition(of: key))
     }
 }

@@ -7,13 +7,16 @@ import GrepvineTransport
 /// what the operation will write, and shows what there is; then the new record goes to all owners
 /// like any write (C1, C2).
 extension Operations {
-    mutating func lead(_ waiting: WaitingOperation, on key: Key, _ ground: inout Ground) {
-        guard ground.isSoleOwner || ground.time.isKnown else {
-            return answer(waiting.asker, .failure(Ground.timeUnknown), &ground)
+    mutating func lead(
+        _ waiting: WaitingOperation, on key: Key, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard context.isSoleOwner || context.time.isKnown else {
+            return answer(waiting.asker, .failure(NodeContext.timeUnknown), &context, &replica)
         }
-        guard count < ground.limits.pendingOperations else {
-            ground.metrics.overloaded += 1
-            return answer(waiting.asker, .failure(Self.tooManyOperations), &ground)
+        guard count < context.limits.pendingOperations else {
+            context.metrics.overloaded += 1
+            return answer(waiting.asker, .failure(Self.tooManyOperations), &context, &replica)
         }
         count += 1
         lines[key, default: OperationLine()].waiting.append(waiting)
@@ -23,41 +26,44 @@ extension Operations {
     /// A read that was asked for has ended.
     mutating func hasRead(
         _ key: Key, _ purpose: PendingRead.Purpose, _ outcome: ReadCoordinator.Outcome,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         switch purpose {
-        case .operation: operate(on: key, reading: outcome, &ground)
-        case .program(let id, _): run(id, reading: key, outcome, &ground)
-        case .reclaimed(let number): hasReadReclaimed(number, outcome, &ground)
-        case .piece(let list, let name): hasRead(name, of: list, outcome, &ground)
+        case .operation: operate(on: key, reading: outcome, &context, &replica)
+        case .program(let id, _): run(id, reading: key, outcome, &context, &replica)
+        case .reclaimed(let number): hasReadReclaimed(number, outcome, &context, &replica)
+        case .piece(let list, let name): hasRead(name, of: list, outcome, &context, &replica)
         case .get, .delete, .expire, .set, .opposed: break
         }
     }
 
     /// A write that was asked for has ended.
     mutating func hasWritten(
-        _ purpose: PendingWrite.Purpose, _ outcome: WriteCoordinator.Outcome, _ ground: inout Ground
+        _ purpose: PendingWrite.Purpose, _ outcome: WriteCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         switch purpose {
-        case .operation(let key): operate(on: key, writing: outcome, &ground)
-        case .program(let id): run(id, writing: outcome, &ground)
-        case .decided(let program): wrote(outcome, of: program, &ground)
-        case .piece(let list, let ballot): hasWritten(ballot, of: list, outcome, &ground)
+        case .operation(let key): operate(on: key, writing: outcome, &context, &replica)
+        case .program(let id): run(id, writing: outcome, &context, &replica)
+        case .decided(let program): wrote(outcome, of: program, &context, &replica)
+        case .piece(let list, let ballot): hasWritten(ballot, of: list, outcome, &context, &replica)
         case .client, .retry, .readRepair, .cleanup: break
         }
     }
 
     /// Begins the next round on a key if it may. One that ends at once makes its line ready again,
     /// so that a long line is a loop of the node.
-    mutating func startRound(on key: Key, _ ground: inout Ground) {
+    mutating func startRound(
+        on key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard let line = lines[key], line.round == nil, !line.isResting else { return }
         let next = line.waiting.prefix(OperationLine.mostTogether)
         lines[key]?.waiting.removeFirst(next.count)
         var batch: [WaitingOperation] = []
         for waiting in next {
-            if waiting.deadline <= ground.now.instant {
-                answer(waiting.asker, .failure(Self.operationTooLate), &ground)
-            } else if !waiting.isRevoked(ground) {
+            if waiting.deadline <= context.now.instant {
+                answer(waiting.asker, .failure(Self.operationTooLate), &context, &replica)
+            } else if !waiting.isRevoked(replica) {
                 batch.append(waiting)
             }
         }
@@ -66,11 +72,11 @@ extension Operations {
             if lines[key]?.waiting.isEmpty ?? true { lines[key] = nil }
             return
         }
-        let isNeeded = line.mustPromise || seemsToChange(key, by: batch, &ground)
+        let isNeeded = line.mustPromise || seemsToChange(key, by: batch, &context, &replica)
         let round = OperationLine.Round(
-            batch: batch, ballot: isNeeded ? ground.clock.nextBallot(at: ground.now.wall) : nil)
+            batch: batch, ballot: isNeeded ? context.clock.nextBallot(at: context.now.wall) : nil)
         lines[key]?.round = round
-        ground.read(key, under: round.ballot, for: .operation, until: round.deadline)
+        context.read(key, under: round.ballot, for: .operation, until: round.deadline)
     }
 
     /// A longer value is not worked on twice.
@@ -78,26 +84,27 @@ extension Operations {
 
     /// Whether the operations would change what this node holds. A wrong guess costs a round trip.
     private mutating func seemsToChange(
-        _ key: Key, by batch: [WaitingOperation], _ ground: inout Ground
+        _ key: Key, by batch: [WaitingOperation], _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> Bool {
         guard !batch.contains(where: \.operation.isSettling) else { return true }
         guard batch.contains(where: \.operation.mayWrite) else { return false }
         let partition = Partition(of: key)
-        guard ground.isOwner(of: partition), ground.isInSync(partition) else { return true }
-        if ground.valueLength(of: key, partition) > Self.longestTrial { return true }
-        let stored = ground.stored(key, partition)
-        var value = stored.flatMap { $0.isLive(at: ground.now.wall) ? StoredValue($0) : nil }
+        guard replica.state(of: partition, context).countsForQuorum else { return true }
+        if replica.valueLength(of: key, partition) > Self.longestTrial { return true }
+        let stored = replica.stored(key, partition, &context)
+        var value = stored.flatMap { $0.isLive(at: context.now.wall) ? StoredValue($0) : nil }
         var version = stored?.version ?? .zero
         if stored?.kind == .value, value == nil { version = version.whenExpired }
-        return apply(batch, on: key, to: &value, version, &ground).hasChanged
+        return apply(batch, on: key, to: &value, version, &context).hasChanged
     }
 
     private mutating func apply(
         _ batch: [WaitingOperation], on key: Key, to value: inout StoredValue?, _ version: Version,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) -> (answers: [OperationReply], hasChanged: Bool) {
-        var context = Operation.Context(
-            now: ground.now.wall, longestValue: ground.limits.value, version: version)
+        var command = Operation.Context(
+            now: context.now.wall, longestValue: context.limits.value, version: version)
         let before = value
         var wants = StoredValue.Wants(value)
         value?.prepare(forOperations: batch.count)
@@ -111,14 +118,14 @@ extension Operations {
                 wants.take(from: &source)
                 continue
             }
-            context.microseconds = microseconds(at: ground.now.wall)
-            if operation.asksForVersion, value != before { context.version = nil }
+            command.microseconds = microseconds(at: context.now.wall)
+            if operation.asksForVersion, value != before { command.version = nil }
             answers.append(
                 operation.isScript
                     ? ScriptRun.run(
                         operation.words[1], on: key, arguments: operation.words[2...],
-                        value: &value, context)
-                    : operation.apply(amongOthersTo: &value, context))
+                        value: &value, command)
+                    : operation.apply(amongOthersTo: &value, command))
             wants.take(from: &value)
         }
         guard !wants.undo(&value) else { return (answers, false) }
@@ -130,7 +137,8 @@ extension Operations {
     /// The read of a round has ended: a majority has shown what there is, and has promised when
     /// that was asked.
     mutating func operate(
-        on key: Key, reading outcome: ReadCoordinator.Outcome, _ ground: inout Ground
+        on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard var round = lines[key]?.round else { return }
         var value: StoredValue?
@@ -141,57 +149,58 @@ extension Operations {
         case .expired(let expired): version = expired.whenExpired
         case .absent: break
         case .failed(let shortfall):
-            endPromise(round.ballot, on: key, &ground)
-            if shortfall.code == .conflict { return rest(key, &ground) }
-            let failure = shortfall.failure(naming: { ground.name(of: $0) })
-            return end(key, .failure(failure), &ground)
+            endPromise(round.ballot, on: key, &context, &replica)
+            if shortfall.code == .conflict { return rest(key, &context) }
+            let failure = shortfall.failure(naming: { context.name(of: $0) })
+            return end(key, .failure(failure), &context, &replica)
         }
         value?.texts = round.pieces.texts
         let before = value
         let hasChanged: Bool
-        (round.answers, hasChanged) = apply(round.batch, on: key, to: &value, version, &ground)
+        (round.answers, hasChanged) = apply(round.batch, on: key, to: &value, version, &context)
         if let wanted = value?.wanted, !wanted.isEmpty {
-            return read(wanted, of: key, outcome, &ground)
+            return read(wanted, of: key, outcome, &context, &replica)
         }
         lines[key]?.round = round
         guard hasChanged || round.batch.contains(where: \.operation.isSettling) else {
-            endPromise(round.ballot, on: key, &ground)
-            return end(key, .operated(.ok, version), &ground)
+            endPromise(round.ballot, on: key, &context, &replica)
+            return end(key, .operated(.ok, version), &context, &replica)
         }
         guard let ballot = round.ballot else {
             lines[key]?.mustPromise = true
             return putBack(key)
         }
         // Their nodes have them done by another owner meanwhile.
-        guard !round.batch.contains(where: { $0.isRevoked(ground) }) else {
-            endPromise(ballot, on: key, &ground)
+        guard !round.batch.contains(where: { $0.isRevoked(replica) }) else {
+            endPromise(ballot, on: key, &context, &replica)
             return putBack(key)
         }
-        write(value, instead: before, on: key, under: ballot, &ground)
+        write(value, instead: before, on: key, under: ballot, &context)
     }
 
     /// The write of a round has ended.
     mutating func operate(
-        on key: Key, writing outcome: WriteCoordinator.Outcome, _ ground: inout Ground
+        on key: Key, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard let round = lines[key]?.round else { return }
         switch outcome {
         case .written(let version, _):
-            ground.deletePieces(round.pieces.dropped, of: key)
-            end(key, .operated(.ok, version), &ground)
+            context.deletePieces(round.pieces.dropped, of: key)
+            end(key, .operated(.ok, version), &context, &replica)
         // No quorum has taken it and none ever will: somebody else was there first.
         case .conflict(_, isDefinite: true):
-            endPromise(round.ballot, on: key, &ground)
-            rest(key, &ground)
+            endPromise(round.ballot, on: key, &context, &replica)
+            rest(key, &context)
         case .failed(let shortfall) where shortfall.isDefinite && shortfall.code == .conflict:
-            endPromise(round.ballot, on: key, &ground)
-            handBack(key, &ground)
+            endPromise(round.ballot, on: key, &context, &replica)
+            handBack(key, &context, &replica)
         case .conflict(let newer, isDefinite: false):
             let text = "\(newer) was written at the same time; the operation may have counted"
-            end(key, .failure(Failure(.conflict, text, isDefinite: false)), &ground)
+            end(key, .failure(Failure(.conflict, text, isDefinite: false)), &context, &replica)
         case .failed(let shortfall):
-            if shortfall.isDefinite { endPromise(round.ballot, on: key, &ground) }
-            var failure = shortfall.failure(naming: { ground.name(of: $0) })
+            if shortfall.isDefinite { endPromise(round.ballot, on: key, &context, &replica) }
+            var failure = shortfall.failure(naming: { context.name(of: $0) })
             if !shortfall.isDefinite {
                 // A version names what all operations of the round made: no retry of one of them.
                 let reason =
@@ -200,20 +209,23 @@ extension Operations {
                 failure = Failure(
                     shortfall.code, "\(reason); the operation may have counted", isDefinite: false)
             }
-            end(key, .failure(failure), &ground)
+            end(key, .failure(failure), &context, &replica)
         }
     }
 
     /// Answers all operations of the round, each with its own answer unless the round failed.
-    mutating func end(_ key: Key, _ response: Response, _ ground: inout Ground) {
+    mutating func end(
+        _ key: Key, _ response: Response, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         guard let round = lines[key]?.round else { return }
-        ground.metrics.operations += UInt64(round.batch.count)
+        context.metrics.operations += UInt64(round.batch.count)
         for (index, waiting) in round.batch.enumerated() {
             var response = response
             if case .operated(_, let version) = response {
                 response = .operated(round.answers[index], version)
             }
-            answer(waiting.asker, response, &ground)
+            answer(waiting.asker, response, &context, &replica)
         }
         count -= round.batch.count
         lines[key]?.round = nil
@@ -237,7 +249,9 @@ extension Operations {
     /// Other owners refuse the record, because nodes that have lost this one have some of the
     /// operations done anew (C6). All that came from other nodes goes back there, and the rest is
     /// written without it.
-    private mutating func handBack(_ key: Key, _ ground: inout Ground) {
+    private mutating func handBack(
+        _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard let round = lines[key]?.round else { return }
         var own: [WaitingOperation] = []
         for waiting in round.batch {
@@ -246,23 +260,23 @@ extension Operations {
                 continue
             }
             count -= 1
-            answer(waiting.asker, .failure(Self.handedBack), &ground)
+            answer(waiting.asker, .failure(Self.handedBack), &context, &replica)
         }
         lines[key]?.round = OperationLine.Round(batch: own, ballot: nil)
-        rest(key, &ground)
+        rest(key, &context)
     }
 
     /// Somebody else writes the key with higher versions: once more, a little later.
-    private mutating func rest(_ key: Key, _ ground: inout Ground) {
+    private mutating func rest(_ key: Key, _ context: inout NodeContext) {
         guard let defeats = lines[key]?.defeats else { return }
-        ground.metrics.operationDefeats += 1
+        context.metrics.operationDefeats += 1
         putBack(key)
         lines[key]?.mustPromise = true
         lines[key]?.defeats = defeats + 1
         lines[key]?.isResting = true
         let longest = Int64(1) << Int64(min(defeats + 1, 6))
-        let pause = Int64(Mix.fold(ground.nextID(), ground.clock.origin) % UInt64(longest))
-        ground.goOn(.operation(key), after: .milliseconds(1 + pause))
+        let pause = Int64(Mix.fold(context.nextID(), context.clock.origin) % UInt64(longest))
+        context.goOn(.operation(key), after: .milliseconds(1 + pause))
     }
 
     mutating func operationDue(_ key: Key) {
@@ -272,31 +286,32 @@ extension Operations {
     }
 
     mutating func answer(
-        _ asker: WaitingOperation.Asker, _ response: Response, _ ground: inout Ground
+        _ asker: WaitingOperation.Asker, _ response: Response, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         switch asker {
-        case .client(let request): ground.reply(response, to: request)
-        case .clients(let requests): reply(response, toEachOf: requests, &ground)
+        case .client(let request): context.reply(response, to: request)
+        case .clients(let requests): reply(response, toEachOf: requests, &context)
         case .peer(let peer, let number):
-            _ = ground.send(OperateReplyMessage(response), number, to: peer)
-        case .decision(let program): learned(response, of: program, &ground)
-        case .piecesOf(let list): clear(list, holding: response, &ground)
+            _ = context.send(OperateReplyMessage(response), number, to: peer)
+        case .decision(let program): learned(response, of: program, &context, &replica)
+        case .piecesOf(let list): clear(list, holding: response, &context)
         case .none: break
         }
     }
 
     /// The answers of operations that were done in one step; a failure is that of all.
     private mutating func reply(
-        _ response: Response, toEachOf requests: [RequestID], _ ground: inout Ground
+        _ response: Response, toEachOf requests: [RequestID], _ context: inout NodeContext
     ) {
         guard case .operated(.array(let replies), let version) = response,
             replies.count == requests.count
         else {
-            for request in requests { ground.reply(response, to: request) }
+            for request in requests { context.reply(response, to: request) }
             return
         }
         for (reply, request) in zip(replies, requests) {
-            ground.reply(.operated(reply, version), to: request)
+            context.reply(.operated(reply, version), to: request)
         }
     }
 
@@ -312,9 +327,9 @@ extension Operations {
 
 extension WaitingOperation {
     /// Another node has handed it to this one, and does not wait for it any more.
-    fileprivate func isRevoked(_ ground: borrowing Ground) -> Bool {
+    fileprivate func isRevoked(_ replica: borrowing LocalReplica) -> Bool {
         guard case .peer(let node, let number) = asker else { return false }
-        return ground.keptAnswers.isRevoked(HandedID(node: node, number: number))
+        return replica.keptAnswers.isRevoked(HandedID(node: node, number: number))
     }
 }
 

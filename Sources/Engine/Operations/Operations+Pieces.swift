@@ -21,45 +21,50 @@ extension Operations {
     /// An operation needs pieces. Then the whole round is done once more.
     mutating func read(
         _ names: [[UInt8]], of list: Key, _ outcome: ReadCoordinator.Outcome,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let deadline = lines[list]?.round?.deadline else { return }
         var missing: [[UInt8]] = []
         for name in names {
-            if let chunk = Self.localChunk(name, of: list, &ground) {
+            if let chunk = Self.localChunk(name, of: list, &context, &replica) {
                 lines[list]?.round?.pieces.texts[name] = chunk
             } else {
                 missing.append(name)
             }
         }
-        guard !missing.isEmpty else { return operate(on: list, reading: outcome, &ground) }
+        guard !missing.isEmpty else {
+            return operate(on: list, reading: outcome, &context, &replica)
+        }
         lines[list]?.round?.pieces.outcome = outcome
         lines[list]?.round?.pieces.open = missing.count
         for name in missing {
-            ground.read(
+            context.read(
                 LongList.key(of: name, in: list), under: nil, for: .piece(list, name),
                 until: deadline)
         }
     }
 
     /// This replica's copy of a chunk. A chunk is never written twice, so any copy is current.
-    static func localChunk(_ name: [UInt8], of key: Key, _ ground: inout Ground) -> [UInt8]? {
-        let stored = ground.stored(LongList.key(of: name, in: key), Partition(of: key))
+    static func localChunk(
+        _ name: [UInt8], of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> [UInt8]? {
+        let stored = replica.stored(LongList.key(of: name, in: key), Partition(of: key), &context)
         guard let stored, stored.kind == .value, stored.contentType.isPiece else { return nil }
         return stored.value
     }
 
     mutating func hasRead(
-        _ name: [UInt8], of list: Key, _ found: ReadCoordinator.Outcome, _ ground: inout Ground
+        _ name: [UInt8], of list: Key, _ found: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let work = lines[list]?.round?.pieces, let outcome = work.outcome, work.open > 0
         else { return }
         switch found {
         case .value(let record): lines[list]?.round?.pieces.texts[name] = record.value
         case .failed(let shortfall):
-            endPromise(lines[list]?.round?.ballot, on: list, &ground)
-            let failure = shortfall.failure(naming: { ground.name(of: $0) })
-            return end(list, .failure(failure), &ground)
+            endPromise(lines[list]?.round?.ballot, on: list, &context, &replica)
+            let failure = shortfall.failure(naming: { context.name(of: $0) })
+            return end(list, .failure(failure), &context, &replica)
         case .tombstone, .evicted, .expired, .absent:
             lines[list]?.round?.pieces.texts[name] = []
         }
@@ -71,10 +76,10 @@ extension Operations {
             lines[list]?.lackingPieces != outcome.version
         {
             lines[list]?.lackingPieces = outcome.version
-            endPromise(lines[list]?.round?.ballot, on: list, &ground)
+            endPromise(lines[list]?.round?.ballot, on: list, &context, &replica)
             return putBack(list)
         }
-        operate(on: list, reading: outcome, &ground)
+        operate(on: list, reading: outcome, &context, &replica)
     }
 
     /// Writes what operations have made of a key; of a long list the new pieces first.
@@ -82,9 +87,9 @@ extension Operations {
     /// - Parameter old: what the key has held.
     mutating func write(
         _ value: StoredValue?, instead old: StoredValue?, on key: Key, under ballot: Version,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) {
-        var records = ground.records(of: key, value, under: ballot)
+        var records = context.records(of: key, value, under: ballot)
         let list = records.removeLast()
         if let old, old.contentType.hasPieces {
             lines[key]?.round?.pieces.dropped =
@@ -93,18 +98,18 @@ extension Operations {
                 : LongList.names(in: old.bytes)
         }
         guard !records.isEmpty else {
-            return ground.write(
+            return context.write(
                 list, for: .operation(key), isAlone: true,
                 answers: lines[key]?.round?.answersForOwners ?? [])
         }
         lines[key]?.round?.pieces.list = list
         lines[key]?.round?.pieces.open = records.count
-        for piece in records { ground.write(piece, for: .piece(key, ballot)) }
+        for piece in records { context.write(piece, for: .piece(key, ballot)) }
     }
 
     mutating func hasWritten(
         _ ballot: Version, of list: Key, _ outcome: WriteCoordinator.Outcome,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let round = lines[list]?.round, round.ballot == ballot, let record = round.pieces.list
         else { return }
@@ -113,23 +118,23 @@ extension Operations {
         case .conflict, .failed:
             // The list does not name them, so that nothing has happened.
             lines[list]?.round?.pieces.list = nil
-            endPromise(ballot, on: list, &ground)
+            endPromise(ballot, on: list, &context, &replica)
             var failure = Failure(
                 .unavailable, "the list is long, and no majority took a part of it")
             if case .failed(let shortfall) = outcome {
-                failure = shortfall.failure(naming: { ground.name(of: $0) })
+                failure = shortfall.failure(naming: { context.name(of: $0) })
             }
             failure.isDefinite = true
-            return end(list, .failure(failure), &ground)
+            return end(list, .failure(failure), &context, &replica)
         }
         lines[list]?.round?.pieces.open -= 1
         guard round.pieces.open == 1 else { return }
-        ground.write(
+        context.write(
             record, for: .operation(list), isAlone: true, answers: round.answersForOwners)
     }
 }
 
-extension Ground {
+extension NodeContext {
     /// What a key is to hold, as records. That of the key itself comes last, behind new pieces.
     func records(of key: Key, _ value: StoredValue?, under ballot: Version) -> [Record] {
         let folded = value.flatMap {

@@ -72,33 +72,38 @@ extension Operations {
 
     /// Does what a client wants done to several keys in one step. The reply comes as `.operated`,
     /// or the names of keys are asked for by `Effect.names`.
-    mutating func run(_ program: Program, _ request: RequestID, _ ground: inout Ground) {
-        guard ground.knowsTime(request) else { return }
-        guard programs.count < ground.limits.pendingOperations / 16 else {
-            ground.metrics.overloaded += 1
+    mutating func run(
+        _ program: Program, _ request: RequestID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard context.knowsTime(request) else { return }
+        guard programs.count < context.limits.pendingOperations / 16 else {
+            context.metrics.overloaded += 1
             let text = "too many scripts and transactions are under way; nothing was written"
-            return ground.reply(.failure(Failure(.overloaded, text)), to: request)
+            return context.reply(.failure(Failure(.overloaded, text)), to: request)
         }
-        let span = program.patience ?? ground.timeouts.operation
-        let id = ground.nextID()
+        let span = program.patience ?? context.timeouts.operation
+        let id = context.nextID()
         programs[id] = RunningProgram(
             request: request, program: program,
-            deadline: span == .seconds(Int64.max) ? .distantFuture : ground.now.instant + span,
+            deadline: span == .seconds(Int64.max) ? .distantFuture : context.now.instant + span,
             onlyLooks: program.patience != nil)
-        read(program.keys, for: id, &ground)
+        read(program.keys, for: id, &context, &replica)
     }
 
-    private mutating func read(_ keys: [Key], for id: UInt64, _ ground: inout Ground) {
+    private mutating func read(
+        _ keys: [Key], for id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard var run = programs[id] else { return }
         let missing = Set(keys).filter { run.values[$0] == nil }.sorted()
         guard run.values.count + missing.count <= Self.mostKeys else {
             let text = "a program may touch \(Self.mostKeys) keys; nothing was written"
-            return end(id, .failure(Failure(.tooLarge, text)), &ground)
+            return end(id, .failure(Failure(.tooLarge, text)), &context, &replica)
         }
-        guard !missing.isEmpty else { return goOn(id, &ground) }
+        guard !missing.isEmpty else { return goOn(id, &context, &replica) }
         run.open = missing.count
         if !run.onlyLooks {
-            for key in missing { run.ballots[key] = ground.clock.nextBallot(at: ground.now.wall) }
+            for key in missing { run.ballots[key] = context.clock.nextBallot(at: context.now.wall) }
             if run.commit == nil, let first = missing.first, let ballot = run.ballots[first] {
                 run.commit = CommitRecord.ID(
                     partition: Partition(of: first), place: places.take(), ballot: ballot)
@@ -106,111 +111,119 @@ extension Operations {
         }
         programs[id] = run
         for key in missing {
-            ground.read(
+            context.read(
                 key, under: run.ballots[key], for: .program(id, run.commit),
-                until: ground.now.instant + ground.timeouts.operation)
+                until: context.now.instant + context.timeouts.operation)
         }
     }
 
     /// The read of one of its keys has ended.
     mutating func run(
-        _ id: UInt64, reading key: Key, _ outcome: ReadCoordinator.Outcome, _ ground: inout Ground
+        _ id: UInt64, reading key: Key, _ outcome: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         if case .failed(let shortfall) = outcome {
-            programs[id]?.failure = shortfall.failure(naming: { ground.name(of: $0) })
+            programs[id]?.failure = shortfall.failure(naming: { context.name(of: $0) })
         }
         // Changed where it is: a copy of thousands of values for each of them takes seconds.
-        if programs[id]?.hasRead(key, outcome) == true { goOn(id, &ground) }
+        if programs[id]?.hasRead(key, outcome) == true { goOn(id, &context, &replica) }
     }
 
     /// All that it has asked for is there.
-    private mutating func goOn(_ id: UInt64, _ ground: inout Ground) {
+    private mutating func goOn(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard var run = programs[id] else { return }
         if let failure = run.failure {
             return failure.code == .conflict
-                ? beginAnew(id, &ground) : end(id, .failure(failure), &ground)
+                ? beginAnew(id, &context, &replica) : end(id, .failure(failure), &context, &replica)
         }
         guard run.program.watched.allSatisfy({ run.versions[$0.key] == $0.value }) else {
-            return end(id, .operated(.null, .zero), &ground)
+            return end(id, .operated(.null, .zero), &context, &replica)
         }
         var space = Workspace(
             run.values, names: run.program.names, database: run.program.database,
             isReadOnly: run.program.isReadOnly,
             Operation.Context(
-                now: ground.now.wall, microseconds: microseconds(at: ground.now.wall),
-                longestValue: ground.limits.value))
+                now: context.now.wall, microseconds: microseconds(at: context.now.wall),
+                longestValue: context.limits.value))
         var assumed: [Key] = []
         run.reply = run.program.run(in: &space) { keys in
             assumed += keys
-            return keys.map { ground.ownValue(of: $0) }
+            return keys.map { replica.ownValue(of: $0, &context) }
         }
-        if !assumed.isEmpty, space.need == nil { return read(assumed, for: id, &ground) }
+        if !assumed.isEmpty, space.need == nil { return read(assumed, for: id, &context, &replica) }
         run.messages = space.messages
         programs[id]?.messages = space.messages
         switch space.need {
-        case .keys(let keys): return read(keys + assumed, for: id, &ground)
+        case .keys(let keys): return read(keys + assumed, for: id, &context, &replica)
         case .names(let pattern):
             let request = run.request
-            release(id, &ground)
+            release(id, &context, &replica)
             programs[id] = nil
-            return ground.effects.append(.names(pattern, request))
+            return context.effects.append(.names(pattern, request))
         case nil: break
         }
         let changed = space.values.filter { run.values[$0.key] != .some($0.value) }
         guard !changed.isEmpty else {
             if run.program.patience != nil, run.reply == .null {
                 programs[id]?.program.rephrase(space.rephrased)
-                return wait(id, &ground)
+                return wait(id, &context, &replica)
             }
-            return end(id, .operated(run.reply, .zero), &ground)
+            return end(id, .operated(run.reply, .zero), &context, &replica)
         }
         guard !run.onlyLooks else {
             run.onlyLooks = false
             (run.values, run.versions) = ([:], [:])
             programs[id] = run
-            return read(run.program.keys, for: id, &ground)
+            return read(run.program.keys, for: id, &context, &replica)
         }
         run.records = changed.sorted { $0.key < $1.key }.flatMap { key, value in
-            run.ballots[key].map { ground.records(of: key, value, under: $0) } ?? []
+            run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
         programs[id] = run
         // Alone, a node has nobody who could finish anything.
-        guard run.records.count > 1, !ground.isSoleOwner, let commit = run.commit,
-            ground.configuration.plantedBug != .halfPrograms
-        else { return writeRecords(of: id, &ground) }
-        decide(CommitRecord(id: commit, records: run.records), of: id, &ground)
+        guard run.records.count > 1, !context.isSoleOwner, let commit = run.commit,
+            context.configuration.plantedBug != .halfPrograms
+        else { return writeRecords(of: id, &context) }
+        decide(CommitRecord(id: commit, records: run.records), of: id, &context, &replica)
     }
 
-    private mutating func decide(_ commit: CommitRecord, of id: UInt64, _ ground: inout Ground) {
+    private mutating func decide(
+        _ commit: CommitRecord, of id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         let value = commit.encoded()
         guard value.count <= CommitRecord.longest else {
             let text =
                 "the values that it writes have \(value.count) bytes together, the limit is"
                 + " \(CommitRecord.longest); nothing was written"
-            return end(id, .failure(Failure(.tooLarge, text)), &ground)
+            return end(id, .failure(Failure(.tooLarge, text)), &context, &replica)
         }
         programs[id]?.stage = .deciding
         programs[id]?.open = 1
         // Whoever looks for the record later does so with a higher ballot, and keeps it out.
-        ground.write(
+        context.write(
             Record(
                 key: commit.id.key, version: commit.id.ballot, kind: .value,
-                expiry: ground.now.wall + CommitRecord.lifetime, contentType: .commit, value: value),
+                expiry: context.now.wall + CommitRecord.lifetime, contentType: .commit, value: value
+            ),
             for: .program(id))
     }
 
-    private mutating func writeRecords(of id: UInt64, _ ground: inout Ground) {
+    private mutating func writeRecords(of id: UInt64, _ context: inout NodeContext) {
         guard let records = programs[id]?.records else { return }
         programs[id]?.stage = .writing
         programs[id]?.open = records.count
         for record in records {
-            ground.write(record, for: .program(id), isAlone: records.count == 1)
+            context.write(record, for: .program(id), isAlone: records.count == 1)
         }
     }
 
     /// The write of its commit record or of one of its keys has ended.
     mutating func run(
-        _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ ground: inout Ground
+        _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard var run = programs[id] else { return }
         run.open -= 1
@@ -222,21 +235,23 @@ extension Operations {
             let text = "others wrote one of its keys at the same time"
             run.failure = Failure(.conflict, text, isDefinite: isDefinite)
         case .failed(let shortfall):
-            run.failure = shortfall.failure(naming: { ground.name(of: $0) })
+            run.failure = shortfall.failure(naming: { context.name(of: $0) })
         }
         programs[id] = run
         guard run.open == 0 else { return }
         guard let failure = run.failure else {
-            guard run.stage == .writing else { return writeRecords(of: id, &ground) }
-            if run.records.count > 1, let commit = run.commit { forget(commit, &ground) }
+            guard run.stage == .writing else { return writeRecords(of: id, &context) }
+            if run.records.count > 1, let commit = run.commit { forget(commit, &context) }
             // It has noted that its client asks, and what that waits for was not there.
-            if run.program.patience != nil, run.reply == .null { return wait(id, &ground) }
-            return end(id, .operated(run.reply, .zero), &ground)
+            if run.program.patience != nil, run.reply == .null {
+                return wait(id, &context, &replica)
+            }
+            return end(id, .operated(run.reply, .zero), &context, &replica)
         }
         let isDecided = run.stage == .writing && run.records.count > 1
         guard isDecided || !failure.isDefinite else {
             return failure.code == .conflict
-                ? beginAnew(id, &ground) : end(id, .failure(failure), &ground)
+                ? beginAnew(id, &context, &replica) : end(id, .failure(failure), &context, &replica)
         }
         let text =
             isDecided
@@ -244,15 +259,17 @@ extension Operations {
             : "either all that it writes will be there, or nothing"
         end(
             id, .failure(Failure(failure.code, "\(failure.message); \(text)", isDefinite: false)),
-            isOver: false, &ground)
+            isOver: false, &context, &replica)
     }
 
     /// Ends the promises for keys that are not written. Writes end those for others.
-    private mutating func release(_ id: UInt64, _ ground: inout Ground) {
+    private mutating func release(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard let run = programs[id] else { return }
         let written = run.stage == .writing ? Set(run.records.map(\.key)) : []
         for key in run.ballots.keys.sorted() where !written.contains(key) {
-            endPromise(run.ballots[key], on: key, &ground)
+            endPromise(run.ballots[key], on: key, &context, &replica)
         }
         if let commit = run.commit { places.giveBack(commit.place) }
         programs[id]?.ballots = [:]
@@ -262,179 +279,119 @@ extension Operations {
     /// - Parameter isOver: nothing of it may still take effect. Otherwise its promises stay, and
     ///   owners find out what has become of it.
     private mutating func end(
-        _ id: UInt64, _ response: Response, isOver: Bool = true, _ ground: inout Ground
+        _ id: UInt64, _ response: Response, isOver: Bool = true, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
-        if isOver { release(id, &ground) }
+        if isOver { release(id, &context, &replica) }
         guard let run = programs.removeValue(forKey: id) else { return }
-        ground.metrics.operations += 1
+        context.metrics.operations += 1
         if case .operated = response {
             for (channel, payload) in run.messages {
-                ground.events.append(.publish(payload, to: channel))
+                context.events.append(.publish(payload, to: channel))
             }
         }
-        ground.reply(response, to: run.request)
+        context.reply(response, to: run.request)
     }
 
     /// Others were ahead of it, and nothing was written: once more, a little later.
-    private mutating func beginAnew(_ id: UInt64, _ ground: inout Ground) {
-        ground.metrics.operationDefeats += 1
-        guard let run = programs[id], ground.now.instant < run.deadline else {
+    private mutating func beginAnew(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        context.metrics.operationDefeats += 1
+        guard let run = programs[id], context.now.instant < run.deadline else {
             // Its client would have waited no longer, and nothing was taken.
             if programs[id]?.program.patience != nil {
-                return end(id, .operated(.null, .zero), &ground)
+                return end(id, .operated(.null, .zero), &context, &replica)
             }
             let text = "others write the same keys all the time; nothing was written"
-            return end(id, .failure(Failure(.conflict, text)), &ground)
+            return end(id, .failure(Failure(.conflict, text)), &context, &replica)
         }
         // Far from one another they need longer to see who is ahead.
         let longest = UInt64(1) << UInt64(min(run.attempts + 1, 6))
-        pause(id, for: ground.roundTrip * Int(1 + ground.nextID() % longest), &ground)
+        pause(id, for: context.roundTrip * Int(1 + context.nextID() % longest), &context, &replica)
     }
 
     /// What a client waits for is not there. It looks again soon.
-    private mutating func wait(_ id: UInt64, _ ground: inout Ground) {
-        guard let run = programs[id], ground.now.instant < run.deadline else {
-            return end(id, .operated(.null, .zero), &ground)
+    private mutating func wait(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let run = programs[id], context.now.instant < run.deadline else {
+            return end(id, .operated(.null, .zero), &context, &replica)
         }
         programs[id]?.onlyLooks = true
-        let rest = run.deadline == .distantFuture ? .seconds(1) : run.deadline - ground.now.instant
-        pause(id, for: min(rest, .milliseconds(min(100, 10 + Int64(run.attempts)))), &ground)
+        let rest = run.deadline == .distantFuture ? .seconds(1) : run.deadline - context.now.instant
+        pause(
+            id, for: min(rest, .milliseconds(min(100, 10 + Int64(run.attempts)))), &context,
+            &replica)
         guard run.awaited.isEmpty else { return }
         let awaited = Set(
             run.program.keys.map { key in
                 key.bytes.withUnsafeBytes {
-                    ground.store.hash(of: $0, partition: Partition(of: key))
+                    replica.store.hash(of: $0, partition: Partition(of: key))
                 }
             })
         programs[id]?.awaited = awaited
-        ground.awaited.formUnion(awaited)
+        replica.watch(also: awaited)
     }
 
     /// Something has come that clients wait for. Who has waited longest looks at once, when the
     /// other owners have it as well.
-    mutating func onArrival(at key: KeyHash, _ ground: inout Ground) {
+    mutating func onArrival(at key: KeyHash, _ context: inout NodeContext) {
         let first = programs.filter { $1.rest == .pausing && $1.awaited.contains(key) }.keys.min()
         guard let first else { return }
         programs[first]?.rest = .called
-        ground.goOn(.program(first), after: ground.roundTrip)
+        context.goOn(.program(first), after: context.roundTrip)
     }
 
     /// Nobody waits for the others any more.
-    func noteAwaited(_ ground: inout Ground) {
-        guard !ground.awaited.isEmpty else { return }
-        ground.awaited = programs.values.reduce(into: []) { $0.formUnion($1.awaited) }
+    func noteAwaited(_ replica: inout LocalReplica) {
+        guard !replica.awaited.isEmpty else { return }
+        replica.watch(programs.values.reduce(into: []) { $0.formUnion($1.awaited) })
     }
 
     mutating func unblock(
-        _ session: UInt64, withError: Bool, _ ground: inout Ground
+        _ session: UInt64, withError: Bool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> Bool {
         let waiting = programs.first { $1.request.session == session && $1.isWaiting }
         guard let id = waiting?.key else { return false }
         let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
-        end(id, .operated(withError ? .error(text) : .null, .zero), &ground)
+        end(id, .operated(withError ? .error(text) : .null, .zero), &context, &replica)
         return true
     }
 
-    private mutating func pause(_ id: UInt64, for span: Duration, _ ground: inout Ground) {
-        release(id, &ground)
+    private mutating func pause(
+        _ id: UInt64, for span: Duration, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        release(id, &context, &replica)
         programs[id]?.attempts += 1
         programs[id]?.stage = .reading
         programs[id]?.failure = nil
         programs[id]?.values = [:]
         programs[id]?.versions = [:]
         programs[id]?.rest = .pausing
-        ground.goOn(.program(id), after: span)
+        context.goOn(.program(id), after: span)
     }
 
-    mutating func programDue(_ id: UInt64, _ ground: inout Ground) {
+    mutating func programDue(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard let run = programs[id], run.rest != .none else { return }
         programs[id]?.rest = .none
-        read(run.program.keys, for: id, &ground)
+        read(run.program.keys, for: id, &context, &replica)
     }
 
     /// Ends the programs of a client that has gone. Those that are already writing go on.
-    mutating func endAll(of session: UInt64, _ ground: inout Ground) {
+    mutating func endAll(
+        of session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         for id in programs.keys.sorted() {
             guard let run = programs[id], run.request.session == session,
                 run.stage == .reading
             else { continue }
-            release(id, &ground)
+            release(id, &context, &replica)
             programs[id] = nil
         }
-    }
-}
-
-extension Program {
-    /// Keys that it needs for certain, as far as they can be told beforehand.
-    var keys: [Key] {
-        let named =
-            switch body {
-            case .commands(let commands): commands.flatMap(Self.keys)
-            case .command(let command): Self.keys(of: command)
-            case .script(_, let keys, _): keys.map { Key(Database.prefix(database) + $0) }
-            }
-        // Others are refused once something is done with them: scripts may be given no more than
-        // a name.
-        return named.filter { (1...Key.longest).contains($0.bytes.count) } + watched.keys
-    }
-
-    private static func keys(of command: [[UInt8]]) -> [Key] {
-        Workspace.keyPlaces(of: command).map { Key(command[$0]) }
-    }
-
-    /// Runs the program and returns its reply. A command that fails leaves no changes and does not
-    /// undo the others.
-    ///
-    /// - Parameter guess: what keys may hold that a script asks for and that were not read. The
-    ///   script goes on with that, only to tell what else it will ask for.
-    func run(
-        in space: inout Workspace, guess: ([Key]) -> [StoredValue?]
-    ) -> OperationReply {
-        withoutActuallyEscaping(guess) { guess in
-            let assume: ScriptRun.Assumption = { keys, space in
-                self.assume(keys, guess(keys), in: &space)
-            }
-            switch body {
-            case .command(let command): return perform(command, in: &space, assume)
-            case .commands(let commands):
-                var replies: [OperationReply] = []
-                for command in commands { replies.append(perform(command, in: &space, assume)) }
-                return .array(replies)
-            case .script(let text, let keys, let arguments):
-                return ScriptRun.run(
-                    text, keys: keys, arguments: arguments[...], in: &space, assuming: assume)
-            }
-        }
-    }
-
-    private func perform(
-        _ command: [[UInt8]], in space: inout Workspace,
-        _ assume: @escaping ScriptRun.Assumption
-    ) -> OperationReply {
-        // What is about one key changes nothing when it fails.
-        let before = Workspace.keyPlaces(of: command).count == 1 ? nil : space
-        let reply: OperationReply
-        if command.count > 2, String(decoding: command[0], as: UTF8.self).lowercased() == "eval",
-            let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
-        {
-            reply = ScriptRun.run(
-                command[1], keys: Array(command[3..<3 + Int(count)]),
-                arguments: command[(3 + Int(count))...], in: &space, assuming: assume)
-        } else {
-            reply = space.perform(command)
-        }
-        if let before, case .error = reply, space.need == nil { space = before }
-        return reply
-    }
-
-    private func assume(_ keys: [Key], _ guesses: [StoredValue?], in space: inout Workspace) {
-        var values = space.values
-        let (messages, rephrased, context) = (space.messages, space.rephrased, space.context)
-        // Held once, so that it grows where it is.
-        space = Workspace([:], context)
-        for (key, guess) in zip(keys, guesses) { values[key] = .some(guess) }
-        space = Workspace(
-            values, names: names, database: database, isReadOnly: isReadOnly, context)
-        (space.messages, space.rephrased) = (messages, rephrased)
     }
 }

@@ -42,8 +42,8 @@ struct ReclaimMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        let reply = node.ground.reclaim(self, for: envelope.sender)
-        _ = node.ground.send(reply, envelope.request, to: envelope.sender)
+        let reply = node.replica.reclaim(self, for: envelope.sender, node.context)
+        _ = node.context.send(reply, envelope.request, to: envelope.sender)
     }
 }
 
@@ -85,6 +85,6 @@ enum ReclaimReply: DecodedMessage, Equatable {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.operations.onReclaimReply(
-            self, of: envelope.request, from: envelope.sender, &node.ground)
+            self, of: envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }

@@ -29,7 +29,8 @@ struct PublishMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.publishing.onPublish(self, envelope.request, from: envelope.sender, &node.ground)
+        node.publishing.onPublish(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -53,6 +54,6 @@ struct ListenersMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.publishing.onPublishReply(self, envelope.request, from: envelope.sender, &node.ground)
+        node.publishing.onPublishReply(self, envelope.request, from: envelope.sender, &node.context)
     }
 }

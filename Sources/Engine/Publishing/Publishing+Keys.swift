@@ -12,35 +12,38 @@ extension Publishing {
     private static let interestLasts = Duration.seconds(15)
     private static let interestPause = Duration.seconds(5)
 
-    package mutating func subscribe(
-        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8], _ ground: inout Ground
+    mutating func subscribe(
+        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8],
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let before = subscriptions.askForKeys
         subscriptions.add(kind, name, of: client)
         guard subscriptions.askForKeys > before else { return }
-        ground.store.keyEvents.wanted = max(
-            ground.store.keyEvents.wanted, subscriptions.askForKeys)
+        let wanted = max(replica.store.keyEvents.wanted, subscriptions.askForKeys)
+        replica.collectKeyEvents(wanted)
         nextInterest = .start
-        sayInterest(&ground)
+        sayInterest(&context)
     }
 
-    private mutating func sayInterest(_ ground: inout Ground) {
-        guard subscriptions.askForKeys > .none, nextInterest <= ground.now.instant else { return }
-        nextInterest = ground.now.instant + Self.interestPause
-        publish(subscriptions.askForKeys == .all ? [1] : [], to: Self.interest, nil, &ground)
+    private mutating func sayInterest(_ context: inout NodeContext) {
+        guard subscriptions.askForKeys > .none, nextInterest <= context.now.instant else { return }
+        nextInterest = context.now.instant + Self.interestPause
+        publish(subscriptions.askForKeys == .all ? [1] : [], to: Self.interest, nil, &context)
     }
 
     /// Whether a message is one node's interest in keys, which its clients are not told.
-    mutating func isInterest(_ message: PublishMessage, _ ground: inout Ground) -> Bool {
+    mutating func isInterest(
+        _ message: PublishMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
         guard message.channel == Self.interest else { return false }
-        othersAskUntil = ground.now.instant + Self.interestLasts
+        othersAskUntil = context.now.instant + Self.interestLasts
         if !message.payload.isEmpty { othersAskForAllUntil = othersAskUntil }
-        ground.store.keyEvents.wanted = wantedOfKeys(ground)
+        replica.collectKeyEvents(wantedOfKeys(context))
         return true
     }
 
-    private func wantedOfKeys(_ ground: borrowing Ground) -> KeyEvents.Wanted {
-        let now = ground.now.instant
+    private func wantedOfKeys(_ context: borrowing NodeContext) -> KeyEvents.Wanted {
+        let now = context.now.instant
         let others: KeyEvents.Wanted =
             now < othersAskForAllUntil ? .all : now < othersAskUntil ? .gone : .none
         return max(subscriptions.askForKeys, others)
@@ -48,23 +51,23 @@ extension Publishing {
 
     /// Tells what has become of keys since the last time. All owners notice; the first one that
     /// serves says it.
-    mutating func tellOfKeys(_ ground: inout Ground) {
-        sayInterest(&ground)
-        guard ground.store.keyEvents.wanted > .none else { return }
-        for event in ground.store.keyEvents.take()
-        where ground.master(of: event.partition) == ground.id {
-            tell(of: event.key.bytes, event.kind.name, &ground)
+    mutating func tellOfKeys(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        sayInterest(&context)
+        guard replica.store.keyEvents.wanted > .none else { return }
+        for event in replica.takeKeyEvents()
+        where context.master(of: event.partition, replica) == context.id {
+            tell(of: event.key.bytes, event.kind.name, &context)
         }
-        ground.store.keyEvents.wanted = wantedOfKeys(ground)
+        replica.collectKeyEvents(wantedOfKeys(context))
     }
 
-    private mutating func tell(of key: [UInt8], _ event: String, _ ground: inout Ground) {
+    private mutating func tell(of key: [UInt8], _ event: String, _ context: inout NodeContext) {
         let database = Database.number(of: key)
         guard let name = Database.name(of: key, in: database) else { return }
         let event = Array(event.utf8)
         let channel = Array("__keyspace@\(database)__:".utf8) + name
-        if channel.count <= Workspace.longestChannel { publish(event, to: channel, nil, &ground) }
-        publish(name, to: Array("__keyevent@\(database)__:".utf8) + event, nil, &ground)
+        if channel.count <= Workspace.longestChannel { publish(event, to: channel, nil, &context) }
+        publish(name, to: Array("__keyevent@\(database)__:".utf8) + event, nil, &context)
     }
 }
 

@@ -51,7 +51,7 @@ struct SubscribersMessage: DecodedMessage {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.publishing.onSubscribers(self, envelope.request, from: envelope.sender, &node.ground)
+        node.publishing.onSubscribers(self, envelope.request, from: envelope.sender, &node.context)
     }
 }
 
@@ -89,7 +89,7 @@ struct SubscribersReply: DecodedMessage, Equatable {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.publishing.onSubscribersReply(
-            self, envelope.request, from: envelope.sender, &node.ground)
+            self, envelope.request, from: envelope.sender, &node.context)
     }
 }
 
@@ -121,35 +121,37 @@ struct SubscribersSurvey {
 
 extension Publishing {
     package mutating func survey(
-        _ question: SubscribersQuestion, _ request: RequestID, _ ground: inout Ground
+        _ question: SubscribersQuestion, _ request: RequestID, _ context: inout NodeContext
     ) {
-        let number = ground.nextID()
+        let number = context.nextID()
         let message = SubscribersMessage(question)
-        let asked = reachable(ground).filter {
-            ground.send(message, number, to: $0) && !ground.isSilent($0)
+        let asked = reachable(context).filter {
+            context.send(message, number, to: $0) && !context.isSilent($0)
         }
         let survey = SubscribersSurvey(
             request: request, question: question, waiting: Set(asked),
             counts: subscriptions.counts(question))
-        guard !asked.isEmpty, surveys.count < ground.limits.pendingOperations else {
-            return ground.reply(.operated(survey.reply, .zero), to: request)
+        guard !asked.isEmpty, surveys.count < context.limits.pendingOperations else {
+            return context.reply(.operated(survey.reply, .zero), to: request)
         }
         surveys[number] = survey
-        ground.deadlines.add(.publication(number), due: ground.now.instant + ground.timeouts.retry)
+        context.timers.add(.publication(number), due: context.now.instant + context.timeouts.retry)
     }
 
     func onSubscribers(
-        _ message: SubscribersMessage, _ number: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: SubscribersMessage, _ number: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
     ) {
         let reply = SubscribersReply(subscriptions.counts(message.question))
-        _ = ground.send(reply, number, to: peer)
+        _ = context.send(reply, number, to: peer)
     }
 
     mutating func onSubscribersReply(
-        _ message: SubscribersReply, _ number: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: SubscribersReply, _ number: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
     ) {
         guard surveys[number]?.waiting.remove(peer) != nil else { return }
         surveys[number]?.counts.merge(message.counts, uniquingKeysWith: +)
-        if surveys[number]?.waiting.isEmpty == true { due(number, &ground) }
+        if surveys[number]?.waiting.isEmpty == true { due(number, &context) }
     }
 }

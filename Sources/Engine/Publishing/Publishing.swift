@@ -24,79 +24,81 @@ package struct Publishing {
 
     /// - Parameter request: nil when nobody waits to hear how many clients were told.
     package mutating func publish(
-        _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ ground: inout Ground
+        _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ context: inout NodeContext
     ) {
-        let count = tell(payload, of: channel, &ground)
-        let number = ground.nextID()
+        let count = tell(payload, of: channel, &context)
+        let number = context.nextID()
         let body = PublishMessage(channel: channel, payload: payload).encoded()
         var asked: Set<NodeID> = []
-        for peer in reachable(ground)
-        where ground.send(.publish, number, body, to: peer) {
-            if !ground.isSilent(peer) { asked.insert(peer) }
+        for peer in reachable(context)
+        where context.send(.publish, number, body, to: peer) {
+            if !context.isSilent(peer) { asked.insert(peer) }
         }
         guard let request else { return }
-        guard !asked.isEmpty, publications.count < ground.limits.pendingOperations
+        guard !asked.isEmpty, publications.count < context.limits.pendingOperations
         else {
-            return ground.reply(.operated(.count(count), .zero), to: request)
+            return context.reply(.operated(.count(count), .zero), to: request)
         }
         publications[number] = Publication(request: request, waiting: asked, listeners: count)
-        ground.deadlines.add(.publication(number), due: ground.now.instant + ground.timeouts.retry)
+        context.timers.add(.publication(number), due: context.now.instant + context.timeouts.retry)
     }
 
     /// The other members that can hear of something now.
-    func reachable(_ ground: borrowing Ground) -> [NodeID] {
-        (ground.topology?.members ?? []).map(\.id).filter {
-            $0 != ground.id && ground.isReachable($0)
+    func reachable(_ context: borrowing NodeContext) -> [NodeID] {
+        (context.topology?.members ?? []).map(\.id).filter {
+            $0 != context.id && context.isReachable($0)
         }
     }
 
     /// No owner remembers who has read what. Clients that keep values are told to forget all of
     /// them instead, several times a second.
-    mutating func invalidateCaches(_ ground: inout Ground) {
-        guard !subscriptions.trackers.isEmpty, nextInvalidation <= ground.now.instant else {
+    mutating func invalidateCaches(_ context: inout NodeContext) {
+        guard !subscriptions.trackers.isEmpty, nextInvalidation <= context.now.instant else {
             return
         }
-        nextInvalidation = ground.now.instant + .milliseconds(200)
+        nextInvalidation = context.now.instant + .milliseconds(200)
         for client in Set(subscriptions.trackers.values).sorted() {
-            ground.effects.append(.message(.invalidation, to: client))
+            context.effects.append(.message(.invalidation, to: client))
         }
     }
 
     private mutating func tell(
-        _ payload: [UInt8], of channel: [UInt8], _ ground: inout Ground
+        _ payload: [UInt8], of channel: [UInt8], _ context: inout NodeContext
     ) -> Int {
         let listeners = subscriptions.listeners(to: channel)
         for (client, pattern) in listeners {
             let message = PublishedMessage(channel: channel, pattern: pattern, payload: payload)
-            ground.effects.append(.message(message, to: client))
+            context.effects.append(.message(message, to: client))
         }
         return listeners.count
     }
 
     mutating func onPublish(
-        _ message: PublishMessage, _ number: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: PublishMessage, _ number: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard !isInterest(message, &ground) else { return }
-        let count = tell(message.payload, of: message.channel, &ground)
-        _ = ground.send(ListenersMessage(count), number, to: peer)
+        guard !isInterest(message, &context, &replica) else { return }
+        let count = tell(message.payload, of: message.channel, &context)
+        _ = context.send(ListenersMessage(count), number, to: peer)
     }
 
     mutating func onPublishReply(
-        _ message: ListenersMessage, _ number: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: ListenersMessage, _ number: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
     ) {
         guard publications[number]?.waiting.remove(peer) != nil else { return }
         publications[number]?.listeners += message.count
-        if publications[number]?.waiting.isEmpty == true { due(number, &ground) }
+        if publications[number]?.waiting.isEmpty == true { due(number, &context) }
     }
 
     /// All have answered, or those that have not are not waited for.
-    mutating func due(_ number: UInt64, _ ground: inout Ground) {
+    mutating func due(_ number: UInt64, _ context: inout NodeContext) {
         if let survey = surveys.removeValue(forKey: number) {
-            for peer in survey.waiting.sorted() { ground.noteSilence(of: peer) }
-            return ground.reply(.operated(survey.reply, .zero), to: survey.request)
+            for peer in survey.waiting.sorted() { context.noteSilence(of: peer) }
+            return context.reply(.operated(survey.reply, .zero), to: survey.request)
         }
         guard let publication = publications.removeValue(forKey: number) else { return }
-        for peer in publication.waiting.sorted() { ground.noteSilence(of: peer) }
-        ground.reply(.operated(.count(publication.listeners), .zero), to: publication.request)
+        for peer in publication.waiting.sorted() { context.noteSilence(of: peer) }
+        context.reply(.operated(.count(publication.listeners), .zero), to: publication.request)
     }
 }

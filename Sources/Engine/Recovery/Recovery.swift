@@ -84,128 +84,138 @@ struct Recovery {
 /// A node that lost its memory copies its partitions from the other owners, page by page (R5).
 extension Recovery {
     /// Every answer of this node is worth nothing to read quorums until it has reconciled.
-    mutating func start(_ ground: inout Ground) {
-        guard let topology = ground.topology else { return }
-        ground.recoveryTracker = RecoveryTracker(
-            node: ground.id, topology: topology, isRecovering: true)
+    mutating func start(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard let topology = context.topology else { return }
+        replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
         forgetFirstWords()
-        guard ground.unsynced > 0 else { return sayRecovered(&ground) }
-        ground.log(.info, "recovery-started", ["partitions": .count(ground.unsynced)])
-        goOn(&ground)
-        ground.events.append(.metadata)
+        guard replica.unsynced > 0 else { return sayRecovered(&context, replica) }
+        context.log(.info, "recovery-started", ["partitions": .count(replica.unsynced)])
+        goOn(&context, replica)
+        context.events.append(.metadata)
     }
 
     /// Follows a topology that this node has just adopted.
-    mutating func adopt(_ new: Topology, _ ground: inout Ground) {
-        if ground.recoveryTracker == nil {
-            ground.recoveryTracker = RecoveryTracker(
-                node: ground.id, topology: new, isRecovering: false)
+    mutating func adopt(
+        _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let isFirst = !replica.partitions.hasTopology
+        replica.partitions.adopt(new, as: context.id)
+        if isFirst {
             // The cluster knew another life of this node, whose memory is gone (R5) unless it was
             // on the disk. Its boot epoch may have been higher, when the wall clock was set back in
             // between.
-            if new.member(ground.id)?.bootEpoch != ground.bootEpoch {
-                if ground.keeping.isWhole { ground.noteAbsence() } else { start(&ground) }
+            if new.member(context.id)?.bootEpoch != context.bootEpoch {
+                if replica.persistence.isWhole {
+                    replica.noteAbsence(context)
+                } else {
+                    start(&context, &replica)
+                }
             }
         } else {
-            ground.recoveryTracker?.adopt(new)
-            ground.missed.forget { !new.isOwner(ground.id, of: $0) }
-            goOn(&ground)
+            goOn(&context, replica)
         }
     }
 
-    mutating func goOn(_ ground: inout Ground) {
-        guard let recovery = ground.recoveryTracker, ground.unsynced > 0 else { return }
-        nextRound = min(nextRound, ground.now.instant + ground.configuration.repair.interval)
+    mutating func goOn(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        guard replica.unsynced > 0 else { return }
+        nextRound = min(nextRound, context.now.instant + context.configuration.repair.interval)
         // At the latest when it is worth something.
-        if ground.now.instant < settled { ground.deadlines.add(.recovery, due: settled) }
-        let linked = ground.peers.all.filter(\.isLinked).map(\.id)
-        for exchange in recovery.pending(limit: 4096, isReachable: linked.contains) {
+        if context.now.instant < settled { context.timers.add(.recovery, due: settled) }
+        let linked = context.peers.all.filter(\.isLinked).map(\.id)
+        for exchange in replica.partitions.pendingCopies(limit: 4096, isReachable: linked.contains)
+        {
             enqueue(exchange.partition, from: exchange.peer)
         }
-        startPulls(&ground)
+        startPulls(&context, replica)
     }
 
     /// Tries what is left once more.
-    mutating func retry(_ ground: inout Ground) {
+    mutating func retry(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         nextRound =
-            ground.unsynced > 0
-            ? ground.now.instant + ground.configuration.repair.interval : .distantFuture
-        goOn(&ground)
+            replica.unsynced > 0
+            ? context.now.instant + context.configuration.repair.interval : .distantFuture
+        goOn(&context, replica)
     }
 
-    mutating func startPulls(_ ground: inout Ground) {
+    mutating func startPulls(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         while let task = next() {
             let pull = Pull(
-                partition: task.partition, peer: task.peer, began: ground.now.instant,
-                deadline: ground.now.instant + ground.timeouts.retry)
-            continuePull(pull, ground.nextID(), &ground)
+                partition: task.partition, peer: task.peer, began: context.now.instant,
+                deadline: context.now.instant + context.timeouts.retry)
+            continuePull(pull, context.nextID(), &context, replica)
         }
     }
 
-    private mutating func continuePull(_ pull: Pull, _ id: UInt64, _ ground: inout Ground) {
+    private mutating func continuePull(
+        _ pull: Pull, _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         var pull = pull
-        pull.deadline = ground.now.instant + ground.timeouts.retry
+        pull.deadline = context.now.instant + context.timeouts.retry
         active[id] = pull
-        ground.deadlines.add(.pull(id), due: pull.deadline)
+        context.timers.add(.pull(id), due: pull.deadline)
         let message = PullMessage(
             partition: pull.partition, cursor: pull.cursor,
-            digest: ground.store.digest(of: pull.partition), mark: ground.fenceTable[pull.partition]
+            digest: replica.store.digest(of: pull.partition),
+            mark: replica.fenceTable[pull.partition]
         )
-        _ = ground.send(message, id, to: pull.peer)
+        _ = context.send(message, id, to: pull.peer)
     }
 
     /// No page came: ask again a few times, then leave it to the next round.
-    mutating func pullDue(_ id: UInt64, _ ground: inout Ground) {
-        guard var pull = active[id], pull.deadline <= ground.now.instant else { return }
+    mutating func pullDue(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard var pull = active[id], pull.deadline <= context.now.instant else { return }
         active[id] = nil
-        guard pull.triesLeft > 0, ground.peers[pull.peer]?.isLinked == true else {
-            return startPulls(&ground)
+        guard pull.triesLeft > 0, context.peers[pull.peer]?.isLinked == true else {
+            return startPulls(&context, replica)
         }
         pull.triesLeft -= 1
-        continuePull(pull, ground.nextID(), &ground)
+        continuePull(pull, context.nextID(), &context, replica)
     }
 
     /// A co-owner wants a page of a partition.
     mutating func onPull(
-        _ message: PullMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: PullMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
-        guard ground.isOwner(of: message.partition) else {
+        guard context.isOwner(of: message.partition) else {
             let body = PullReplyMessage(.notOwner, mark: .none).encoded()
-            _ = ground.send(.pullReply, request, body, to: peer)
+            _ = context.send(.pullReply, request, body, to: peer)
             return
         }
         // What a program has decided must be here first: who has lost his memory does not know that
         // others wait for it. He asks again.
-        let timeouts = ground.timeouts
-        if ground.promises.isUndecided(
-            message.partition, after: ground.now.instant - timeouts.operation * 3,
-            before: ground.now.instant - timeouts.retry * 2)
+        let timeouts = context.timeouts
+        if replica.promises.isUndecided(
+            message.partition, after: context.now.instant - timeouts.operation * 3,
+            before: context.now.instant - timeouts.retry * 2)
         {
             return
         }
-        ground.learn(message.mark, of: message.partition)
-        let mark = ground.fenceTable[message.partition]
-        let isRecovering = !ground.isInSync(message.partition)
-        if message.cursor == 0, ground.store.digest(of: message.partition) == message.digest {
+        replica.learn(message.mark, of: message.partition, &context)
+        let mark = replica.fenceTable[message.partition]
+        let isRecovering = replica.state(of: message.partition, context).isRecovering
+        if message.cursor == 0, replica.store.digest(of: message.partition) == message.digest {
             let body = PullReplyMessage(
                 .equal, isRecovering: isRecovering, mark: mark,
-                evictions: evictions(of: message.partition, ground)
+                evictions: evictions(of: message.partition, replica)
             ).encoded()
-            _ = ground.send(.pullReply, request, body, to: peer)
+            _ = context.send(.pullReply, request, body, to: peer)
             return
         }
         var records: [UInt8] = []
         var damaged: [Key] = []
-        if ground.store.hasColdValues {
+        if replica.store.hasColdValues {
             // The disk does many at once.
             var size = 0
-            _ = ground.store.scan(from: message.cursor, in: message.partition) { record in
+            _ = replica.store.scan(from: message.cursor, in: message.partition) { record in
                 record.fetch()
                 size += record.size
                 return size < Self.pageBytes
             }
         }
-        let next = ground.store.scan(from: message.cursor, in: message.partition) { record in
+        let next = replica.store.scan(from: message.cursor, in: message.partition) { record in
             if record.isWholeSound {
                 records.append(contentsOf: record.encoded)
             } else {
@@ -213,23 +223,26 @@ extension Recovery {
             }
             return records.count < Self.pageBytes
         }
-        ground.drop(damaged)
-        ground.metrics.syncBytes += UInt64(records.count)
+        replica.drop(damaged, &context)
+        context.metrics.syncBytes += UInt64(records.count)
         let body = PullReplyMessage(
             .page, next: next, isRecovering: isRecovering, mark: mark,
-            evictions: next == nil ? evictions(of: message.partition, ground) : EvictionList()
+            evictions: next == nil ? evictions(of: message.partition, replica) : EvictionList()
         ).encoded(with: records)
-        _ = ground.send(.pullReply, request, body, to: peer)
+        _ = context.send(.pullReply, request, body, to: peer)
     }
 
-    private func evictions(of partition: Partition, _ ground: borrowing Ground) -> EvictionList {
-        let known = ground.store.evictions(of: partition)
+    private func evictions(of partition: Partition, _ replica: borrowing LocalReplica)
+        -> EvictionList
+    {
+        let known = replica.store.evictions(of: partition)
         return EvictionList(floor: known.floor, entries: known.entries)
     }
 
     /// A page came. Every record goes through the one door, so a page can be merged twice.
     mutating func onPullReply(
-        _ body: UnsafeRawBufferPointer, _ id: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ body: UnsafeRawBufferPointer, _ id: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var pull = active[id], pull.peer == peer,
             let (message, records) = PullReplyMessage.decode(body)
@@ -237,65 +250,72 @@ extension Recovery {
         active[id] = nil
         if message.status != .notOwner { heard(peer, isWhole: !message.isRecovering) }
         // What came before this page, or was compared, is not here any more.
-        if ground.learn(message.mark, of: pull.partition) { return startPulls(&ground) }
+        if replica.learn(message.mark, of: pull.partition, &context) {
+            return startPulls(&context, replica)
+        }
         if message.status == .page {
             guard
-                let merged = ground.mergeCopies(
+                let merged = replica.mergeCopies(
                     records, from: MarkList(pull.partition, message.mark), naming: true,
-                    accepts: { $0 == pull.partition })
+                    accepts: { $0 == pull.partition }, &context)
             else {
-                ground.metrics.invalidFrames += 1
-                return startPulls(&ground)
+                context.metrics.invalidFrames += 1
+                return startPulls(&context, replica)
             }
-            ground.metrics.recordsSynced += UInt64(merged.accepted)
+            context.metrics.recordsSynced += UInt64(merged.accepted)
             pull.isWhole = pull.isWhole && merged.isWhole
             pull.names.formUnion(merged.names)
             if let next = message.next {
                 pull.cursor = next
                 pull.triesLeft = 4
-                return continuePull(pull, ground.nextID(), &ground)
+                return continuePull(pull, context.nextID(), &context, replica)
             }
         }
-        learnEvictions(message, &pull, &ground)
+        learnEvictions(message, &pull, &context, &replica)
         if message.status != .notOwner, pull.isWhole {
-            copied(pull, isWhole: !message.isRecovering, &ground)
+            copied(pull, isWhole: !message.isRecovering, &context, &replica)
         }
-        startPulls(&ground)
+        startPulls(&context, replica)
     }
 
     /// The peer has told all that it holds, and tells what it let go of.
     private mutating func learnEvictions(
-        _ message: PullReplyMessage, _ pull: inout Pull, _ ground: inout Ground
+        _ message: PullReplyMessage, _ pull: inout Pull, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
-        guard ground.clock.observe(message.evictions.latest, at: ground.now.wall) else {
+        guard context.clock.observe(message.evictions.latest, at: context.now.wall) else {
             pull.isWhole = false
             return
         }
-        ground.store.learnEvictions(
-            of: pull.partition, floor: message.evictions.floor, message.evictions.entries,
+        replica.learn(
+            message.evictions, of: pull.partition,
             holding: message.status == .page ? pull.names : nil)
     }
 
     /// Everything that the peer holds of a partition is merged here. `isWhole`: it is in sync.
-    private mutating func copied(_ pull: Pull, isWhole: Bool, _ ground: inout Ground) {
-        guard ground.unsynced > 0 else { return }
+    private mutating func copied(
+        _ pull: Pull, isWhole: Bool, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard replica.unsynced > 0 else { return }
         if pull.began >= settled {
-            ground.recoveryTracker?.reconciled(pull.partition, with: pull.peer, isWhole: isWhole)
-        } else if ground.now.instant >= settled {
+            replica.partitions.copied(pull.partition, from: pull.peer, peerIsInSync: isWhole)
+        } else if context.now.instant >= settled {
             enqueue(pull.partition, from: pull.peer)
         }
-        guard ground.unsynced == 0 else { return }
-        sayRecovered(&ground)
-        ground.events.append(.metadata)
+        guard replica.unsynced == 0 else { return }
+        sayRecovered(&context, replica)
+        context.events.append(.metadata)
     }
 
     /// When all owners were started anew, what they held is gone, and somebody should hear of it.
-    private mutating func sayRecovered(_ ground: inout Ground) {
-        let documents = LogValue.count(ground.store.statistics.liveKeys)
-        guard ground.store.keeper == nil, !firstWords.values.contains(true) else {
-            return ground.log(.info, "recovery-finished", ["documents": documents])
+    private mutating func sayRecovered(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let documents = LogValue.count(replica.store.statistics.liveKeys)
+        guard !replica.isPersistent, !firstWords.values.contains(true) else {
+            return context.log(.info, "recovery-finished", ["documents": documents])
         }
-        ground.log(
+        context.log(
             .warning, "recovery-finished",
             [
                 "documents": documents,

@@ -38,7 +38,8 @@ struct PullMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.recovery.onPull(self, envelope.request, from: envelope.sender, &node.ground)
+        node.recovery.onPull(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -142,7 +143,8 @@ struct PullReplyMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.recovery.onPullReply(body, envelope.request, from: envelope.sender, &node.ground)
+        node.recovery.onPullReply(
+            body, envelope.request, from: envelope.sender, &node.context, &node.replica)
         return true
     }
 }

@@ -65,7 +65,8 @@ struct CompareMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onCompare(self, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onCompare(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -111,7 +112,8 @@ enum CompareReplyMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onCompareReply(self, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onCompareReply(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 

@@ -52,7 +52,8 @@ enum FetchMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onFetch(self, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onFetch(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -115,7 +116,8 @@ struct FetchReplyMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.repair.onFetchReply(body, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onFetchReply(
+            body, envelope.request, from: envelope.sender, &node.context, &node.replica)
         return true
     }
 }
@@ -141,6 +143,7 @@ struct OfferMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onOffer(self, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onOffer(
+            self, envelope.request, from: envelope.sender, &node.context, node.replica)
     }
 }

@@ -31,18 +31,18 @@ struct BehindMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onBehind(self, &node.ground)
+        node.repair.onBehind(self, &node.context, &node.replica)
     }
 }
 
 /// A coordinator that does not own a partition cannot compare it: it tells those who can (H1).
 extension Repair {
     /// Tells the other owners of what is noted. What nobody can be told of now is kept.
-    mutating func tellBehind(_ ground: inout Ground) {
+    mutating func tellBehind(_ context: inout NodeContext) {
         for behind in untold.keys.sorted() {
             var audience: [NodeID: PartitionSet] = [:]
             for partition in untold[behind]?.elements ?? [] {
-                let owners = ground.topology?.owners(of: partition) ?? []
+                let owners = context.topology?.owners(of: partition) ?? []
                 guard owners.contains(behind) else {
                     untold[behind]?.remove(partition)
                     continue
@@ -53,7 +53,7 @@ extension Repair {
             }
             for owner in audience.keys.sorted() {
                 guard let partitions = audience[owner] else { continue }
-                if ground.send(BehindMessage(behind, partitions), 0, to: owner) {
+                if context.send(BehindMessage(behind, partitions), 0, to: owner) {
                     untold[behind]?.subtract(partitions)
                 }
             }
@@ -62,23 +62,25 @@ extension Repair {
     }
 
     /// Compares soon while this node may have missed writes.
-    mutating func catchUp(_ ground: inout Ground) {
-        guard ground.missed.takeComparison(now: ground.now.instant) else { return }
-        compareNow(&ground)
+    mutating func catchUp(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard replica.partitions.takeComparison(now: context.now.instant) else { return }
+        compareNow(&context)
     }
 
-    mutating func onBehind(_ message: BehindMessage, _ ground: inout Ground) {
-        guard message.owner != ground.id else {
-            for partition in message.partitions.elements where ground.isOwner(of: partition) {
-                ground.noteMissed(partition)
+    mutating func onBehind(
+        _ message: BehindMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard message.owner != context.id else {
+            for partition in message.partitions.elements where context.isOwner(of: partition) {
+                replica.noteMissed(partition, context)
             }
-            return ground.missed.compareSoon()
+            return replica.partitions.compareSoon()
         }
         for partition in message.partitions.elements
-        where ground.isOwner(of: partition)
-            && ground.topology?.isOwner(message.owner, of: partition) == true
+        where context.isOwner(of: partition)
+            && context.topology?.isOwner(message.owner, of: partition) == true
         {
-            markDirty(partition, at: message.owner, &ground)
+            markDirty(partition, at: message.owner, &context)
         }
     }
 }

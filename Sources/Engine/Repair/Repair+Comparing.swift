@@ -6,14 +6,14 @@ import GrepvineTransport
 /// what differs once more after a while, so that writes in flight do not count (A1, A2).
 extension Repair {
     /// A connection to a co-owner is there: both may have changed a lot since the last one.
-    mutating func start(with peer: NodeID, _ ground: inout Ground) {
-        let pace = RepairPace(shortest: ground.configuration.repair.interval)
+    mutating func start(with peer: NodeID, _ context: inout NodeContext) {
+        let pace = RepairPace(shortest: context.configuration.repair.interval)
         if pairs[peer] == nil { pairs[peer] = RepairPair(due: .start, pace: pace) }
         update(peer) { pair in
             pair.stage = .resting
             pair.running = 0
             pair.pace = pace
-            pair.due = ground.now.instant
+            pair.due = context.now.instant
         }
     }
 
@@ -35,18 +35,19 @@ extension Repair {
 
     /// An owner missed writes of the partition: the two compare at once, as soon as they can, and
     /// the partition is reconciled first.
-    mutating func markDirty(_ partition: Partition, at owner: NodeID, _ ground: inout Ground) {
-        guard owner != ground.id else { return }
-        guard ground.isOwner(of: partition) else {
+    mutating func markDirty(_ partition: Partition, at owner: NodeID, _ context: inout NodeContext)
+    {
+        guard owner != context.id else { return }
+        guard context.isOwner(of: partition) else {
             untold[owner, default: PartitionSet()].insert(partition)
             return
         }
         if pairs[owner] == nil {
             pairs[owner] = RepairPair(
                 due: .distantFuture,
-                pace: RepairPace(shortest: ground.configuration.repair.interval))
+                pace: RepairPace(shortest: context.configuration.repair.interval))
         }
-        let isLinked = ground.peers[owner]?.isLinked == true
+        let isLinked = context.peers[owner]?.isLinked == true
         update(owner) { pair in
             pair.dirty.insert(partition)
             if isLinked, pair.stage == .resting { pair.due = .start }
@@ -54,79 +55,85 @@ extension Repair {
     }
 
     /// Some owner may lack something of the partition.
-    mutating func markDirty(_ partition: Partition, _ ground: inout Ground) {
-        for owner in ground.topology?.owners(of: partition) ?? [] {
-            markDirty(partition, at: owner, &ground)
+    mutating func markDirty(_ partition: Partition, _ context: inout NodeContext) {
+        for owner in context.topology?.owners(of: partition) ?? [] {
+            markDirty(partition, at: owner, &context)
         }
     }
 
     /// Compares with every linked co-owner now.
-    mutating func compareNow(_ ground: inout Ground) {
-        for peer in ground.peers.all.map(\.id) where ground.peers[peer]?.isLinked == true {
+    mutating func compareNow(_ context: inout NodeContext) {
+        for peer in context.peers.all.map(\.id) where context.peers[peer]?.isLinked == true {
             update(peer) { pair in
-                if pair.stage == .resting { pair.due = ground.now.instant }
+                if pair.stage == .resting { pair.due = context.now.instant }
             }
         }
     }
 
-    mutating func due(_ ground: inout Ground) {
-        for peer in due(at: ground.now.instant) { pairDue(peer, &ground) }
+    mutating func due(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        for peer in due(at: context.now.instant) { pairDue(peer, &context, replica) }
         reschedule()
     }
 
-    private mutating func pairDue(_ peer: NodeID, _ ground: inout Ground) {
+    private mutating func pairDue(
+        _ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         switch pairs[peer]?.stage {
-        case .resting: compareRoots(with: peer, &ground)
-        case .doubting(let partitions): lookAgain(partitions, peer, &ground)
+        case .resting: compareRoots(with: peer, &context, replica)
+        case .doubting(let partitions): lookAgain(partitions, peer, &context, replica)
         // No answer came.
-        case .comparing, .lookingAgain: rest(peer, foundEqual: false, &ground)
+        case .comparing, .lookingAgain: rest(peer, foundEqual: false, &context)
         case .reconciling:
             update(peer) { $0.due = .distantFuture }
-            startExchanges(&ground)
+            startExchanges(&context, replica)
         case nil: break
         }
     }
 
-    private mutating func compareRoots(with peer: NodeID, _ ground: inout Ground) {
+    private mutating func compareRoots(
+        with peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         let salt = generator.next()
-        let tree = tree(with: peer, salt: salt, ground)
-        guard ground.peers[peer]?.isLinked == true, !tree.isEmpty else {
-            return rest(peer, foundEqual: true, &ground)
+        let tree = tree(with: peer, salt: salt, context, replica)
+        guard context.peers[peer]?.isLinked == true, !tree.isEmpty else {
+            return rest(peer, foundEqual: true, &context)
         }
-        ground.metrics.repair.rounds += 1
-        ask(CompareMessage(salt: salt, .root(tree.root)), peer, &ground) { .comparing($0) }
+        context.metrics.repair.rounds += 1
+        ask(CompareMessage(salt: salt, .root(tree.root)), peer, &context) { .comparing($0) }
     }
 
     private mutating func ask(
-        _ message: CompareMessage, _ peer: NodeID, _ ground: inout Ground,
+        _ message: CompareMessage, _ peer: NodeID, _ context: inout NodeContext,
         _ stage: (UInt64) -> RepairPair.Stage
     ) {
-        let number = ground.nextID()
+        let number = context.nextID()
         let body = message.encoded()
-        ground.metrics.repair.comparedBytes += UInt64(FrameHeader.size + body.count)
-        _ = ground.send(.compare, number, body, to: peer)
+        context.metrics.repair.comparedBytes += UInt64(FrameHeader.size + body.count)
+        _ = context.send(.compare, number, body, to: peer)
         let stage = stage(number)
         update(peer) { pair in
             pair.salt = message.salt
-            pair.asked = ground.now.instant
+            pair.asked = context.now.instant
             if case .leaves(let leaves) = message.content { pair.named = leaves.map(\.partition) }
             pair.stage = stage
-            pair.due = ground.now.instant + ground.timeouts.operation
+            pair.due = context.now.instant + context.timeouts.operation
         }
     }
 
     private mutating func lookAgain(
-        _ partitions: [Partition], _ peer: NodeID, _ ground: inout Ground
+        _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         let salt = generator.next()
-        let tree = tree(with: peer, salt: salt, ground)
+        let tree = tree(with: peer, salt: salt, context, replica)
         ask(
-            leaves(of: partitions, tree, salt, ground), peer, &ground
+            leaves(of: partitions, tree, salt, context), peer, &context
         ) { .lookingAgain($0, partitions) }
     }
 
     private func leaves(
-        of partitions: [Partition], _ tree: DigestTree, _ salt: UInt64, _ ground: borrowing Ground
+        of partitions: [Partition], _ tree: DigestTree, _ salt: UInt64,
+        _ context: borrowing NodeContext
     ) -> CompareMessage {
         CompareMessage(
             salt: salt,
@@ -137,78 +144,86 @@ extension Repair {
     }
 
     /// What this node and another one both own.
-    private func tree(with peer: NodeID, salt: UInt64, _ ground: borrowing Ground) -> DigestTree {
+    private func tree(
+        with peer: NodeID, salt: UInt64, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> DigestTree {
         DigestTree(
-            salt: salt, of: ground.topology?.partitions(sharedBy: ground.id, and: peer) ?? []
+            salt: salt, of: context.topology?.partitions(sharedBy: context.id, and: peer) ?? []
         ) {
-            ground.store.digest(of: $0)
+            replica.store.digest(of: $0)
         }
     }
 
     /// A co-owner compares.
     mutating func onCompare(
-        _ message: CompareMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: CompareMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let tree = tree(with: peer, salt: message.salt, ground)
+        let tree = tree(with: peer, salt: message.salt, context, replica)
         let reply: CompareReplyMessage
         switch message.content {
         case .root(let hash):
             if hash == tree.root {
                 reply = .equal
                 // It counts for both, so only one of them has to ask.
-                foundEqual(peer, tree, &ground)
+                foundEqual(peer, tree, &context, &replica)
             } else {
                 reply = .branches((0..<DigestTree.branches).map { tree.branch($0) })
             }
         case .leaves(let leaves):
-            yield(to: peer, &ground)
+            yield(to: peer, &context)
             reply = .differing(
                 leaves.filter { tree.isShared($0.partition) && tree.leaf($0.partition) != $0.hash }
                     .map(\.partition))
         }
         let body = reply.encoded()
-        ground.metrics.repair.comparedBytes += UInt64(FrameHeader.size + body.count)
-        _ = ground.send(.compareReply, request, body, to: peer)
+        context.metrics.repair.comparedBytes += UInt64(FrameHeader.size + body.count)
+        _ = context.send(.compareReply, request, body, to: peer)
     }
 
     /// Both have found that they differ: the one with the lower id goes on, and the other rests
     /// until that is done.
-    private mutating func yield(to peer: NodeID, _ ground: inout Ground) {
-        guard peer < ground.id else { return }
+    private mutating func yield(to peer: NodeID, _ context: inout NodeContext) {
+        guard peer < context.id else { return }
         switch pairs[peer]?.stage {
-        case .comparing, .doubting, .lookingAgain: rest(peer, foundEqual: false, &ground)
+        case .comparing, .doubting, .lookingAgain: rest(peer, foundEqual: false, &context)
         case .resting, .reconciling, nil: break
         }
     }
 
     mutating func onCompareReply(
-        _ message: CompareReplyMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: CompareReplyMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let pair = pairs[peer] else { return }
         switch (pair.stage, message) {
         case (.comparing(request), .equal):
-            noteProven(tree(with: peer, salt: pair.salt, ground).partitions, peer, &ground)
-            rest(peer, foundEqual: true, &ground)
+            noteProven(
+                tree(with: peer, salt: pair.salt, context, replica).partitions, peer, &context,
+                &replica)
+            rest(peer, foundEqual: true, &context)
         case (.comparing(request), .branches(let hashes)):
-            compareLeaves(hashes, peer, pair.salt, &ground)
+            compareLeaves(hashes, peer, pair.salt, &context, &replica)
         case (.comparing(request), .differing(let partitions)):
             let differs = PartitionSet(partitions)
-            noteProven(pair.named.filter { !differs.contains($0) }, peer, &ground)
-            if partitions.isEmpty { return rest(peer, foundEqual: false, &ground) }
+            noteProven(pair.named.filter { !differs.contains($0) }, peer, &context, &replica)
+            if partitions.isEmpty { return rest(peer, foundEqual: false, &context) }
             update(peer) { pair in
                 pair.stage = .doubting(partitions)
-                pair.due = ground.now.instant + ground.configuration.repair.settling
+                pair.due = context.now.instant + context.configuration.repair.settling
             }
         case (.lookingAgain(request, let asked), .differing(let partitions)):
-            sort(asked, differing: partitions, peer, &ground)
+            sort(asked, differing: partitions, peer, &context, &replica)
         default: break
         }
     }
 
     private mutating func compareLeaves(
-        _ hashes: [UInt64], _ peer: NodeID, _ salt: UInt64, _ ground: inout Ground
+        _ hashes: [UInt64], _ peer: NodeID, _ salt: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
-        let tree = tree(with: peer, salt: salt, ground)
+        let tree = tree(with: peer, salt: salt, context, replica)
         var (equal, partitions): ([Partition], [Partition]) = ([], [])
         for partition in tree.partitions {
             let branch = Int(partition.number) / DigestTree.width
@@ -218,25 +233,28 @@ extension Repair {
                 partitions.append(partition)
             }
         }
-        noteProven(equal, peer, &ground)
+        noteProven(equal, peer, &context, &replica)
         // It was a write in flight, which has arrived.
-        guard !partitions.isEmpty else { return rest(peer, foundEqual: false, &ground) }
-        ask(leaves(of: partitions, tree, salt, ground), peer, &ground) { .comparing($0) }
+        guard !partitions.isEmpty else { return rest(peer, foundEqual: false, &context) }
+        ask(leaves(of: partitions, tree, salt, context), peer, &context) { .comparing($0) }
     }
 
     /// What differed twice is reconciled, dirty partitions first.
     private mutating func sort(
-        _ asked: [Partition], differing: [Partition], _ peer: NodeID, _ ground: inout Ground
+        _ asked: [Partition], differing: [Partition], _ peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         let differs = PartitionSet(differing)
         let known = PartitionSet(asked)
         // What is being recovered is copied whole already.
-        let confirmed = differs.elements.filter { known.contains($0) && ground.isInSync($0) }
-        noteProven(asked.filter { !differs.contains($0) }, peer, &ground)
-        guard !confirmed.isEmpty else { return rest(peer, foundEqual: false, &ground) }
+        let confirmed = differs.elements.filter {
+            known.contains($0) && replica.state(of: $0, context).countsForQuorum
+        }
+        noteProven(asked.filter { !differs.contains($0) }, peer, &context, &replica)
+        guard !confirmed.isEmpty else { return rest(peer, foundEqual: false, &context) }
         let expected = ReconciliationPlan.expectedDifferences(
             differing: confirmed.count,
-            of: ground.topology?.partitions(sharedBy: ground.id, and: peer).count ?? 0)
+            of: context.topology?.partitions(sharedBy: context.id, and: peer).count ?? 0)
         update(peer) { pair in
             pair.noteDifferences(expected, in: confirmed.count)
             for partition in confirmed { pair.differing.insert(partition) }
@@ -246,45 +264,49 @@ extension Repair {
             pair.result = .nothing
             pair.due = .distantFuture
         }
-        startExchanges(&ground)
+        startExchanges(&context, replica)
     }
 
     /// The peer holds the same of these as this node did when it asked.
     private mutating func noteProven(
-        _ partitions: [Partition], _ peer: NodeID, _ ground: inout Ground
+        _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         update(peer) { pair in
-            for partition in partitions { pair.note(proven: partition, now: ground.now.instant) }
+            for partition in partitions { pair.note(proven: partition, now: context.now.instant) }
         }
         guard let asked = pairs[peer]?.asked else { return }
-        ground.confirm(partitions, by: peer, at: asked)
+        replica.confirm(partitions, by: peer, at: asked, context)
     }
 
-    private mutating func foundEqual(_ peer: NodeID, _ tree: DigestTree, _ ground: inout Ground) {
+    private mutating func foundEqual(
+        _ peer: NodeID, _ tree: DigestTree, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         // The question may have been under way for a while.
-        let asked = ground.now.instant - ground.configuration.repair.settling
-        ground.confirm(tree.partitions, by: peer, at: asked)
+        let asked = context.now.instant - context.configuration.repair.settling
+        replica.confirm(tree.partitions, by: peer, at: asked, context)
         let jitter = self.jitter()
         update(peer) { pair in
             for partition in tree.partitions {
-                pair.note(clean: partition, now: ground.now.instant)
+                pair.note(clean: partition, now: context.now.instant)
             }
             guard pair.stage == .resting, pair.due != .distantFuture else { return }
-            pair.pace.foundEqual(now: ground.now.instant, jitter: jitter)
+            pair.pace.foundEqual(now: context.now.instant, jitter: jitter)
             pair.due = pair.pace.next
         }
     }
 
     /// Until the next comparison.
-    mutating func rest(_ peer: NodeID, foundEqual: Bool, _ ground: inout Ground) {
+    mutating func rest(_ peer: NodeID, foundEqual: Bool, _ context: inout NodeContext) {
         let jitter = self.jitter()
-        let isLinked = ground.peers[peer]?.isLinked == true
+        let isLinked = context.peers[peer]?.isLinked == true
         update(peer) { pair in
             pair.stage = .resting
             if foundEqual {
-                pair.pace.foundEqual(now: ground.now.instant, jitter: jitter)
+                pair.pace.foundEqual(now: context.now.instant, jitter: jitter)
             } else {
-                pair.pace.foundDifference(now: ground.now.instant, jitter: jitter)
+                pair.pace.foundDifference(now: context.now.instant, jitter: jitter)
             }
             pair.due = isLinked ? pair.pace.next : .distantFuture
         }

@@ -6,61 +6,71 @@ import GrepvineTransport
 /// page when the one before is merged, and no faster than its budget allows (A2).
 extension Repair {
     mutating func fetch(
-        _ names: [UInt64], of partitions: PartitionSet, _ name: ExchangeName, _ ground: inout Ground
+        _ names: [UInt64], of partitions: PartitionSet, _ name: ExchangeName,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         fetches[name] = RepairFetch(
             names: names, partitions: partitions,
-            deadline: ground.now.instant + ground.timeouts.operation)
-        fetchMore(isFirst: true, name, &ground)
+            deadline: context.now.instant + context.timeouts.operation)
+        fetchMore(isFirst: true, name, &context, replica)
     }
 
     /// Asks for the next page as soon as the budget allows it.
-    private mutating func fetchMore(isFirst: Bool, _ name: ExchangeName, _ ground: inout Ground) {
+    private mutating func fetchMore(
+        isFirst: Bool, _ name: ExchangeName, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
         fetches[name]?.isFirst = isFirst
-        guard budget.ready <= ground.now.instant else {
+        guard budget.ready <= context.now.instant else {
             fetches[name]?.isWaiting = true
-            return ground.deadlines.add(.fetch(name), due: budget.ready)
+            return context.timers.add(.fetch(name), due: budget.ready)
         }
-        sendFetch(name, &ground)
+        sendFetch(name, &context, replica)
     }
 
-    mutating func fetchDue(_ name: ExchangeName, _ ground: inout Ground) {
+    mutating func fetchDue(
+        _ name: ExchangeName, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         guard let fetch = fetches[name], fetch.isWaiting else { return }
-        guard budget.ready <= ground.now.instant else {
-            return ground.deadlines.add(.fetch(name), due: budget.ready)
+        guard budget.ready <= context.now.instant else {
+            return context.timers.add(.fetch(name), due: budget.ready)
         }
-        sendFetch(name, &ground)
+        sendFetch(name, &context, replica)
     }
 
-    private mutating func sendFetch(_ name: ExchangeName, _ ground: inout Ground) {
+    private mutating func sendFetch(
+        _ name: ExchangeName, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         guard var fetch = fetches[name] else { return }
         var message = FetchMessage.next
         if fetch.isFirst {
             message = .first(
                 Array(fetch.names.prefix(FetchMessage.most)),
-                MarkList(fetch.partitions.elements, in: ground.fenceTable))
+                MarkList(fetch.partitions.elements, in: replica.fenceTable))
             fetch.names.removeFirst(min(fetch.names.count, FetchMessage.most))
         }
         fetch.isWaiting = false
         fetches[name] = fetch
-        extend(name, &ground)
-        send(message, in: name, &ground)
+        extend(name, &context)
+        send(message, in: name, &context)
     }
 
     /// A peer tells what this node lacks.
     mutating func onOffer(
-        _ message: OfferMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: OfferMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         let name = ExchangeName(peer: peer, number: request)
         guard let source = sources[name], fetches[name] == nil,
             exchanges[name] == nil, !message.names.isEmpty
         else { return }
-        fetch(message.names, of: source.partitions, name, &ground)
+        fetch(message.names, of: source.partitions, name, &context, replica)
     }
 
     /// A peer asks for records.
     mutating func onFetch(
-        _ message: FetchMessage, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ message: FetchMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         let name = ExchangeName(peer: peer, number: request)
         switch message {
@@ -71,47 +81,49 @@ extension Repair {
         case .ended(let result):
             exchanges[name]?.result.add(result)
             exchanges[name]?.offers = false
-            return finishIfDone(name, &ground)
+            return finishIfDone(name, &context, replica)
         case .first(let names, let marks):
             // First both stand at the same fence, then anything is taken from the store.
-            ground.learn(marks)
+            replica.learn(marks, &context)
             sources[name]?.want(names)
         case .next: break
         }
         guard sources[name] != nil else {
-            return answer(.gone, [], name, &ground)
+            return answer(.gone, [], name, &context, replica)
         }
-        extend(name, &ground)
-        let records = nextPage(name, &ground)
+        extend(name, &context)
+        let records = nextPage(name, &context, &replica)
         let isLast = sources[name]?.hasWanted == false
-        answer(isLast ? .last : .page, records, name, &ground)
+        answer(isLast ? .last : .page, records, name, &context, replica)
     }
 
     private mutating func answer(
         _ status: FetchReplyMessage.Status, _ records: [UInt8], _ name: ExchangeName,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        ground.metrics.repair.sentBytes += UInt64(records.count)
-        let marks = MarkList(sources[name]?.partitions.elements ?? [], in: ground.fenceTable)
+        context.metrics.repair.sentBytes += UInt64(records.count)
+        let marks = MarkList(sources[name]?.partitions.elements ?? [], in: replica.fenceTable)
         let body = FetchReplyMessage(status, marks).encoded(with: records)
-        _ = ground.send(.fetchReply, name.number, body, to: name.peer)
+        _ = context.send(.fetchReply, name.number, body, to: name.peer)
     }
 
     /// Records that are still there, as many as fit; one at least.
-    private mutating func nextPage(_ name: ExchangeName, _ ground: inout Ground) -> [UInt8] {
+    private mutating func nextPage(
+        _ name: ExchangeName, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> [UInt8] {
         var records: [UInt8] = []
         guard let salt = sources[name]?.salt else { return records }
-        let most = min(Self.pageBytes, max(4096, ground.configuration.repair.bandwidth / 4))
-        if ground.store.hasColdValues {
+        let most = min(Self.pageBytes, max(4096, context.configuration.repair.bandwidth / 4))
+        if replica.store.hasColdValues {
             // The disk does many at once.
             for entry in sources[name]?.soonWanted ?? [] {
-                ground.store.find(entry, salt: salt)?.fetch()
+                replica.store.find(entry, salt: salt)?.fetch()
             }
         }
         var damaged: [Key] = []
-        defer { ground.drop(damaged) }
+        defer { replica.drop(damaged, &context) }
         while let entry = sources[name]?.nextWanted() {
-            guard let record = ground.store.find(entry, salt: salt) else { continue }
+            guard let record = replica.store.find(entry, salt: salt) else { continue }
             guard record.isWholeSound else {
                 damaged.append(Key(Array(record.key)))
                 continue
@@ -127,50 +139,55 @@ extension Repair {
 
     /// A page came. Every record goes through the one door.
     mutating func onFetchReply(
-        _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID, _ ground: inout Ground
+        _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let name = ExchangeName(peer: peer, number: request)
         guard let fetch = fetches[name], !fetch.isWaiting,
             let (message, records) = FetchReplyMessage.decode(body)
         else { return }
-        budget.spend(records.count, now: ground.now.instant)
-        ground.metrics.repair.receivedBytes += UInt64(records.count)
-        ground.learn(message.marks)
+        budget.spend(records.count, now: context.now.instant)
+        context.metrics.repair.receivedBytes += UInt64(records.count)
+        replica.learn(message.marks, &context)
         guard
-            let merged = ground.mergeCopies(
-                records, from: message.marks, accepts: { fetch.partitions.contains($0) })
+            let merged = replica.mergeCopies(
+                records, from: message.marks, accepts: { fetch.partitions.contains($0) }, &context)
         else {
-            ground.metrics.invalidFrames += 1
-            return endFetch(name, &ground)
+            context.metrics.invalidFrames += 1
+            return endFetch(name, &context, replica)
         }
-        ground.metrics.repair.applied += UInt64(merged.accepted)
-        ground.sendDecisions(merged.decisions, to: name.peer)
+        context.metrics.repair.applied += UInt64(merged.accepted)
+        context.sendDecisions(merged.decisions, to: name.peer)
         fetches[name]?.result.add(merged.result)
         // The rest would find no room either.
-        if merged.result == .noRoom { return endFetch(name, &ground) }
+        if merged.result == .noRoom { return endFetch(name, &context, replica) }
         switch message.status {
-        case .page: fetchMore(isFirst: false, name, &ground)
-        case .last where !fetch.names.isEmpty: fetchMore(isFirst: true, name, &ground)
-        case .last, .gone: endFetch(name, &ground)
+        case .page: fetchMore(isFirst: false, name, &context, replica)
+        case .last where !fetch.names.isEmpty: fetchMore(isFirst: true, name, &context, replica)
+        case .last, .gone: endFetch(name, &context, replica)
         }
     }
 
-    private mutating func endFetch(_ name: ExchangeName, _ ground: inout Ground) {
+    private mutating func endFetch(
+        _ name: ExchangeName, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         let result = fetches.removeValue(forKey: name)?.result ?? .nothing
         guard exchanges[name] != nil else {
             // The other one began the exchange, and waits for this.
-            send(FetchMessage.ended(result), in: name, &ground)
+            send(FetchMessage.ended(result), in: name, &context)
             return
         }
         exchanges[name]?.result.add(result)
         exchanges[name]?.fetches = false
-        finishIfDone(name, &ground)
+        finishIfDone(name, &context, replica)
     }
 
-    private mutating func finishIfDone(_ name: ExchangeName, _ ground: inout Ground) {
+    private mutating func finishIfDone(
+        _ name: ExchangeName, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         guard let exchange = exchanges[name], exchange.decoder == nil, !exchange.fetches,
             !exchange.offers
         else { return }
-        finish(name, &ground)
+        finish(name, &context, replica)
     }
 }

@@ -3,49 +3,53 @@ import GrepvineDistCore
 /// What a node tells about repair.
 extension Repair {
     /// Compares partitions now, as an operator wants. Returns why that is not done; nil when it is.
-    mutating func start(_ request: RepairRequest, _ ground: inout Ground) -> Failure? {
-        if let partition = request.partition, !ground.isOwner(of: partition) {
+    mutating func start(_ request: RepairRequest, _ context: inout NodeContext) -> Failure? {
+        if let partition = request.partition, !context.isOwner(of: partition) {
             let text = "this node is no owner of partition \(partition.number)"
             return Failure(.notOwner, text)
         }
         guard request.starts else { return nil }
         if let partition = request.partition {
-            markDirty(partition, &ground)
+            markDirty(partition, &context)
         } else {
-            compareNow(&ground)
+            compareNow(&context)
         }
         return nil
     }
 
-    func report(of partition: Partition?, _ ground: borrowing Ground) -> RepairReport {
+    func report(
+        of partition: Partition?, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> RepairReport {
         var report = RepairReport()
         var ages: [Duration?] = []
         var proofs: [Duration?] = []
-        for shared in sharedPartitions(ground) where partition.map({ $0 == shared }) ?? true {
-            count(shared, into: &report, ground)
-            proofs.append(age(of: shared, ground) { $0.proven })
-            if !hasUnreachableOwner(shared, ground) {
-                ages.append(age(of: shared, ground) { $0.clean })
+        for shared in sharedPartitions(context) where partition.map({ $0 == shared }) ?? true {
+            count(shared, into: &report, context, replica)
+            proofs.append(age(of: shared, context) { $0.proven })
+            if !hasUnreachableOwner(shared, context) {
+                ages.append(age(of: shared, context) { $0.clean })
             }
         }
         report.oldestClean = Self.oldest(ages)
         report.oldestProof = Self.oldest(proofs)
         report.running = underWay
-        report.rounds = ground.metrics.repair.rounds
-        report.exchanges = ground.metrics.repair.exchanges
-        report.differences = ground.metrics.repair.differences
-        report.applied = ground.metrics.repair.applied
-        report.sentBytes = ground.metrics.repair.sentBytes
-        report.receivedBytes = ground.metrics.repair.receivedBytes
+        report.rounds = context.metrics.repair.rounds
+        report.exchanges = context.metrics.repair.exchanges
+        report.differences = context.metrics.repair.differences
+        report.applied = context.metrics.repair.applied
+        report.sentBytes = context.metrics.repair.sentBytes
+        report.receivedBytes = context.metrics.repair.receivedBytes
         return report
     }
 
     private func count(
-        _ partition: Partition, into report: inout RepairReport, _ ground: borrowing Ground
+        _ partition: Partition, into report: inout RepairReport, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         report.partitions += 1
-        if hasUnreachableOwner(partition, ground) { report.unreachable += 1 }
-        if !ground.isInSync(partition) { report.recovering += 1 }
+        if hasUnreachableOwner(partition, context) { report.unreachable += 1 }
+        if replica.state(of: partition, context).isRecovering { report.recovering += 1 }
         if pairs.values.contains(where: { $0.dirty.contains(partition) }) {
             report.dirty += 1
         }
@@ -55,17 +59,19 @@ extension Repair {
     }
 
     /// Time since each shared partition was seen to be the same on all owners; nil for never.
-    func cleanAges(_ ground: borrowing Ground) -> [Duration?] {
-        sharedPartitions(ground).map { age(of: $0, ground) { $0.clean } }
+    func cleanAges(_ context: borrowing NodeContext) -> [Duration?] {
+        sharedPartitions(context).map { age(of: $0, context) { $0.clean } }
     }
 
-    private func sharedPartitions(_ ground: borrowing Ground) -> [Partition] {
-        guard let topology = ground.topology, topology.ownersPerPartition > 1 else { return [] }
-        return topology.partitions(ownedBy: ground.id)
+    private func sharedPartitions(_ context: borrowing NodeContext) -> [Partition] {
+        guard let topology = context.topology, topology.ownersPerPartition > 1 else { return [] }
+        return topology.partitions(ownedBy: context.id)
     }
 
-    private func hasUnreachableOwner(_ partition: Partition, _ ground: borrowing Ground) -> Bool {
-        ground.topology?.owners(of: partition).contains { !ground.isReachable($0) } ?? false
+    private func hasUnreachableOwner(_ partition: Partition, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        context.topology?.owners(of: partition).contains { !context.isReachable($0) } ?? false
     }
 
     private static func oldest(_ ages: [Duration?]) -> Duration? {
@@ -73,14 +79,15 @@ extension Repair {
     }
 
     private func age(
-        of partition: Partition, _ ground: borrowing Ground, _ times: (RepairPair) -> [Instant?]
+        of partition: Partition, _ context: borrowing NodeContext,
+        _ times: (RepairPair) -> [Instant?]
     ) -> Duration? {
-        var oldest = ground.now.instant
-        for owner in ground.topology?.owners(of: partition) ?? [] where owner != ground.id {
+        var oldest = context.now.instant
+        for owner in context.topology?.owners(of: partition) ?? [] where owner != context.id {
             guard let time = pairs[owner].flatMap({ times($0)[Int(partition.number)] })
             else { return nil }
             oldest = min(oldest, time)
         }
-        return .milliseconds((ground.now.instant - oldest).wholeMilliseconds)
+        return .milliseconds((context.now.instant - oldest).wholeMilliseconds)
     }
 }

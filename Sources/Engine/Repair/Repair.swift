@@ -3,6 +3,8 @@ import GrepvineDistCore
 /// Everything that a node knows of keeping its partitions the same as those of other owners.
 struct Repair {
     var generator: SeededGenerator
+    /// When this node last served a read or write of a client. Exchanges are smaller meanwhile.
+    var lastServed: Instant?
     var pairs: [NodeID: RepairPair] = [:]
     var exchanges: [ExchangeName: RepairExchange] = [:]
     var sources: [ExchangeName: RepairSource] = [:]

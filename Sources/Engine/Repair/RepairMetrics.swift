@@ -101,7 +101,7 @@ extension MetricsReport {
                 + "other replicas; up to about 600 is normal. A current snapshot; those never "
                 + "seen to match count only in +Inf."
         )
-        let ages = node.repair.cleanAges(node.ground)
+        let ages = node.repair.cleanAges(node.context)
         let sum = ages.compactMap(\.self).reduce(0) { $0 + $1.wholeMilliseconds / 1000 }
         for limit in [1, 10, 60, 600, 1800, 3600, 86_400] {
             let count = ages.count { $0.map { $0 <= .seconds(limit) } ?? false }

@@ -25,26 +25,30 @@ struct ScrubWalk {
 
 extension Repair {
     /// Scrubs the next partition when its turn has come.
-    mutating func scrub(_ ground: inout Ground) {
-        if let partition = scrub.next(now: ground.now.instant) { scrub(partition, &ground) }
+    mutating func scrub(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        if let partition = scrub.next(now: context.now.instant) {
+            scrub(partition, &context, &replica)
+        }
     }
 
     /// Looks at every byte of a partition. What is wrong is put right, counted and said, and the
     /// partition is compared with the other owners.
-    mutating func scrub(_ partition: Partition, _ ground: inout Ground) {
-        let outcome = ground.store.scrub(partition)
-        ground.metrics.repair.scrubbed += 1
-        ground.metrics.repair.damaged += UInt64(outcome.damaged)
-        if outcome.isMiscounted { ground.metrics.repair.miscounted += 1 }
+    mutating func scrub(
+        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let outcome = replica.scrub(partition)
+        context.metrics.repair.scrubbed += 1
+        context.metrics.repair.damaged += UInt64(outcome.damaged)
+        if outcome.isMiscounted { context.metrics.repair.miscounted += 1 }
         guard outcome.isMiscounted || outcome.damaged > 0 else { return }
-        ground.log(
+        context.log(
             .error, "scrub-mismatch",
             [
                 "partition": .count(partition.number), "records": .count(outcome.records),
                 "damaged": .count(outcome.damaged),
                 "digest": .text(outcome.isMiscounted ? "wrong, put right" : "right"),
             ])
-        markDirty(partition, &ground)
-        if outcome.damaged > 0 { ground.lacks(partition) }
+        markDirty(partition, &context)
+        if outcome.damaged > 0 { replica.lacks(partition, &context) }
     }
 }

@@ -59,7 +59,8 @@ enum SketchMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onSketch(self, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onSketch(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -117,7 +118,8 @@ enum SketchReplyMessage: DecodedMessage, Equatable {
     }
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
-        node.repair.onSketchReply(self, envelope.request, from: envelope.sender, &node.ground)
+        node.repair.onSketchReply(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 

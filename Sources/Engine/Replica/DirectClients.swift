@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 import GrepvineStorage
-package import GrepvineTransport
+import GrepvineTransport
 
 /// This node as one owner for clients that coordinate by themselves (docs/decisions/0008, 0053).
 package struct DirectClients {
@@ -21,53 +21,59 @@ package struct DirectClients {
     /// Does at once what a frame asks, and puts the answers into `output`.
     ///
     /// - Parameter answered: what an earlier call for this frame paused after.
-    package func answer(
+    func answer(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after answered: Int,
-        output: inout IOBuffer, _ ground: inout Ground
+        output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Progress {
-        ground.observe(header.clock)
-        ground.lastServed = ground.now.instant
+        context.observe(header.clock)
         defer {
             outbox.drain { output.append($0) }
-            ground.tellDecisions()
+            replica.tellDecisions(&context)
         }
         switch FrameKind(rawValue: header.kind) {
         case .write:
-            guard let answer = ground.replicaWrite(body, longestValue: ground.limits.value) else {
+            guard
+                let answer = replica.replicaWrite(
+                    body, longestValue: context.limits.value, &context)
+            else {
                 return .invalid
             }
-            count(answer, &ground)
-            let header = ground.header(
-                of: .writeReply, request: header.requestID, stamp: ground.clockForClients)
+            count(answer, &context)
+            let header = context.header(
+                of: .writeReply, request: header.requestID, stamp: context.clockForClients)
             output.appendFrame(header, body: WriteReplyMessage(answer).encoded())
             return .done
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body) else { return .invalid }
-            read(key, header.requestID, wantsValue: wantsValue, &output, &ground)
+            read(key, header.requestID, wantsValue: wantsValue, &output, &context, &replica)
             return .done
-        case .writes: return onWrites(body, &ground)
-        case .reads: return onReads(body, wantingValues: false, after: answered, &output, &ground)
-        case .gets: return onReads(body, wantingValues: true, after: answered, &output, &ground)
+        case .writes: return onWrites(body, &context, &replica)
+        case .reads:
+            return onReads(body, wantingValues: false, after: answered, &output, &context, &replica)
+        case .gets:
+            return onReads(body, wantingValues: true, after: answered, &output, &context, &replica)
         default: return .invalid
         }
     }
 
-    private func onWrites(_ body: UnsafeRawBufferPointer, _ ground: inout Ground) -> Progress {
-        var batch = ground.spareBatch.take()
-        defer { ground.spareBatch = batch }
-        guard batch.append(records: body, most: ClientBatch.mostItems, for: ground.store)
+    private func onWrites(
+        _ body: UnsafeRawBufferPointer, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Progress {
+        var batch = replica.spareBatch.take()
+        defer { replica.spareBatch = batch }
+        guard batch.append(records: body, most: ClientBatch.mostItems, for: replica.store)
         else { return .invalid }
-        let stamp = ground.clockForClients
+        let stamp = context.clockForClients
         for index in batch.indices {
-            let (id, hash, bytes) = batch.item(index, in: ground.store)
+            let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
-            let fits = record.valueLength <= ground.limits.value
-            let answer = fits ? ground.mergeForeign(record, hash) : .refused(.tooLarge)
-            count(answer, &ground)
+            let fits = record.valueLength <= context.limits.value
+            let answer = fits ? replica.mergeForeign(record, hash, &context) : .refused(.tooLarge)
+            count(answer, &context)
             if case .accepted = answer {
-                outbox.add(ground.header(of: .written, stamp: stamp), .written, id)
+                outbox.add(context.header(of: .written, stamp: stamp), .written, id)
             } else {
-                let header = ground.header(of: .writeReply, request: id, stamp: stamp)
+                let header = context.header(of: .writeReply, request: id, stamp: stamp)
                 _ = outbox.append(header, WriteReplyMessage(answer).encoded())
             }
         }
@@ -76,25 +82,25 @@ package struct DirectClients {
 
     private func onReads(
         _ body: UnsafeRawBufferPointer, wantingValues: Bool, after answered: Int,
-        _ output: inout IOBuffer, _ ground: inout Ground
+        _ output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Progress {
-        var batch = ground.spareBatch.take()
-        defer { ground.spareBatch = batch }
+        var batch = replica.spareBatch.take()
+        defer { replica.spareBatch = batch }
         guard
             batch.append(
                 keys: body, wantingValues: wantingValues, most: ClientBatch.mostItems,
-                for: ground.store)
+                for: replica.store)
         else { return .invalid }
-        let (stamp, limit) = (ground.clockForClients, output.count + Self.mostBytes)
+        let (stamp, limit) = (context.clockForClients, output.count + Self.mostBytes)
         for index in batch.indices.dropFirst(answered) {
             guard output.count + outbox.count < limit else { return .paused(after: index) }
-            let (id, hash, key) = batch.item(index, in: ground.store)
-            let state = ground.answerInBatch(
-                id, key, hash, wantsValue: wantingValues, stamp: stamp, to: outbox)
+            let (id, hash, key) = batch.item(index, in: replica.store)
+            let state = replica.answerInBatch(
+                id, key, hash, wantsValue: wantingValues, stamp: stamp, to: outbox, &context)
             if let state {
-                if wantingValues { count(state, &ground) }
+                if wantingValues { count(state, &context) }
             } else {
-                read(key, id, wantsValue: wantingValues, &output, &ground)
+                read(key, id, wantsValue: wantingValues, &output, &context, &replica)
             }
         }
         return .done
@@ -103,27 +109,27 @@ package struct DirectClients {
     /// Answers a read in a frame of its own.
     private func read(
         _ key: UnsafeRawBufferPointer, _ id: UInt64, wantsValue: Bool, _ output: inout IOBuffer,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let (body, answer) = ground.replicaRead(key, wantsValue: wantsValue)
-        if wantsValue, let answer { count(answer.state, &ground) }
-        let header = ground.header(of: .readReply, request: id, stamp: ground.clockForClients)
+        let (body, answer) = replica.replicaRead(key, wantsValue: wantsValue, &context)
+        if wantsValue, let answer { count(answer.state, &context) }
+        let header = context.header(of: .readReply, request: id, stamp: context.clockForClients)
         output.appendFrame(header, body: body)
     }
 
-    private func count(_ answer: WriteCoordinator.Reply, _ ground: inout Ground) {
-        ground.metrics.requests += 1
-        if case .accepted = answer { ground.metrics.writes += 1 }
+    private func count(_ answer: WriteCoordinator.Reply, _ context: inout NodeContext) {
+        context.metrics.requests += 1
+        if case .accepted = answer { context.metrics.writes += 1 }
     }
 
     /// One read is counted once: by the owner that was asked for the value.
-    private func count(_ state: ReadAnswer.State, _ ground: inout Ground) {
-        ground.metrics.requests += 1
-        if state == .value { ground.metrics.hits += 1 } else { ground.metrics.misses += 1 }
+    private func count(_ state: ReadAnswer.State, _ context: inout NodeContext) {
+        context.metrics.requests += 1
+        if state == .value { context.metrics.hits += 1 } else { context.metrics.misses += 1 }
     }
 }
 
-extension Ground {
+extension NodeContext {
     /// Learns a client's clock. False when it is too far ahead (V3).
     @discardableResult
     package mutating func observe(_ stamp: UInt64) -> Bool {
@@ -139,6 +145,6 @@ extension Node {
     /// A client that coordinated a write says that an owner missed it. False for what says nothing.
     package mutating func keepHint(ofClient body: UnsafeRawBufferPointer) -> Bool {
         defer { passOn() }
-        return hints.keep(ofClient: body, &ground)
+        return hints.keep(ofClient: body, &context, replica)
     }
 }

@@ -7,7 +7,7 @@ enum WritesMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.ground.onWrites(body, from: envelope.sender)
+        node.replica.onWrites(body, from: envelope.sender, &node.context)
     }
 }
 
@@ -18,7 +18,7 @@ enum WrittenMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.writes.onWritten(body, from: envelope.sender, &node.ground)
+        node.writes.onWritten(body, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -29,7 +29,7 @@ enum ReadsMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.ground.onReads(body, from: envelope.sender)
+        node.replica.onReads(body, from: envelope.sender, &node.context)
     }
 }
 
@@ -40,7 +40,7 @@ enum VersionsMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.reads.onVersions(body, from: envelope.sender, &node.ground)
+        node.reads.onVersions(body, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -51,7 +51,7 @@ enum GetsMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.ground.onReads(body, wantingValues: true, from: envelope.sender)
+        node.replica.onReads(body, wantingValues: true, from: envelope.sender, &node.context)
     }
 }
 
@@ -62,6 +62,6 @@ enum ValuesMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        node.reads.onValues(body, from: envelope.sender, &node.ground)
+        node.reads.onValues(body, from: envelope.sender, &node.context, &node.replica)
     }
 }

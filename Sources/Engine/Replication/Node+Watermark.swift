@@ -7,11 +7,11 @@ extension Node {
     /// Hints need no say here: behind the fence they are refused, and all owners reconcile what any
     /// of them took.
     var watermark: HybridClock {
-        var lowest = max(ground.clock.latest, HybridClock(ground.now.wall))
+        var lowest = max(context.clock.latest, HybridClock(context.now.wall))
         let oldest = writes.ordinary.oldest.map { writes.ordinary[$0].version.clock }
         let stamps = [
             oldest, writes.single.lowestStamp, operations.lowestBallot,
-            ground.promises.lowestOfPrograms,
+            replica.promises.lowestOfPrograms,
         ]
         for stamp in stamps.compactMap({ $0 }) {
             lowest = min(lowest, HybridClock(rawValue: max(1, stamp.rawValue) - 1))

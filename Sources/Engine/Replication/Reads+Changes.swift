@@ -6,14 +6,14 @@ extension Reads {
     /// was not asked, or on its way, and must not appear afterwards.
     mutating func delete(
         _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, level: Consistency,
-        retrying: Version?, _ id: RequestID, _ ground: inout Ground
+        retrying: Version?, _ id: RequestID, _ context: inout NodeContext
     ) {
         var existed = false
         if case .value = outcome { existed = true }
         let mutation = Mutation(
             key: read.key, kind: .tombstone,
-            place: retrying.map(Mutation.Place.again) ?? place(after: read, ground))
-        ground.events.append(
+            place: retrying.map(Mutation.Place.again) ?? place(after: read, context))
+        context.events.append(
             .change(
                 mutation, level: level,
                 retrying == nil ? .client(id, existed: existed) : .retry(id, existed: existed),
@@ -21,23 +21,23 @@ extension Reads {
     }
 
     /// Above what a majority showed. A reader at ONE has not asked one.
-    func place(after read: PendingRead, _ ground: borrowing Ground) -> Mutation.Place {
+    func place(after read: PendingRead, _ context: borrowing NodeContext) -> Mutation.Place {
         read.coordinator.level == .one ? .now : .above(read.coordinator.highest)
     }
 
     /// Rewrites the value with another expiry, directly above the version that was read.
     mutating func expire(
         _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ change: ExpiryChange,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) {
         guard case .value(let record) = outcome else {
             let owners = read.coordinator.owners.count
             let receipt = WriteReceipt(version: .zero, acks: owners, owners: owners, existed: false)
-            return ground.reply(.written(receipt), to: change.request)
+            return context.reply(.written(receipt), to: change.request)
         }
         if change.expiration == .never, record.expiry == nil {
             let owners = read.coordinator.owners.count
-            return ground.reply(
+            return context.reply(
                 .written(WriteReceipt(version: .zero, acks: owners, owners: owners)),
                 to: change.request)
         }
@@ -50,7 +50,7 @@ extension Reads {
         case .at(let time): mutation.expiry = time
         case .after(let time): mutation.lifetime = time
         }
-        ground.events.append(
+        context.events.append(
             .change(
                 mutation, level: change.level, .client(change.request, existed: true),
                 deadline: read.deadline))

@@ -9,60 +9,60 @@ extension Reads {
     /// What a Redis client gets. False when it must go another way; then nothing has happened.
     mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) -> Bool {
         guard (1...Key.longest).contains(key.count) else { return false }
         var id = id
         id.line = KeyOrder.line(of: id.session, key.bytes)
-        let level = level ?? ground.configuration.readConsistency
-        let end = ground.endOfOperation
-        guard ground.order.isFree(id.line),
-            begin(key, hash, level, id, until: end, isPlain: true, &ground)
+        let level = level ?? context.configuration.readConsistency
+        let end = context.endOfOperation
+        guard context.replies.order.isFree(id.line),
+            begin(key, hash, level, id, until: end, isPlain: true, &context)
         else { return false }
-        ground.order.open(id.line)
-        ground.metrics.requests += 1
+        context.replies.order.open(id.line)
+        context.metrics.requests += 1
         return true
     }
 
     /// Begins an ordinary read for a decoded request; false if it cannot take that path.
     mutating func begin(
         _ key: Key, _ level: Consistency, _ id: RequestID, until end: Instant,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) -> Bool {
         key.bytes.withUnsafeBytes { bytes in
-            let hash = ground.store.hash(of: bytes, partition: Partition(of: key))
-            return begin(bytes, hash, level, id, until: end, isPlain: false, &ground)
+            let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
+            return begin(bytes, hash, level, id, until: end, isPlain: false, &context)
         }
     }
 
     private mutating func begin(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: Consistency,
-        _ request: RequestID, until end: Instant, isPlain: Bool, _ ground: inout Ground
+        _ request: RequestID, until end: Instant, isPlain: Bool, _ context: inout NodeContext
     ) -> Bool {
-        let owners = ground.routes.ownerCount
+        let owners = context.routes.ownerCount
         guard level != .all, owners > 0, owners <= UInt16.bitWidth,
-            ordinary.count < ground.limits.pendingOperations / 4
+            ordinary.count < context.limits.pendingOperations / 4
         else { return false }
-        let isOwn = ground.isOwner(of: hash.partition)
+        let isOwn = context.isOwner(of: hash.partition)
         let needed = level.required(of: owners) - (isOwn ? 1 : 0)
         // Longer values gain nothing, and take memory while they wait.
         guard needed > 0, isOwn || usualValue <= Self.longestOrdinary else { return false }
         // With one owner for each key an answer at ONE is never stale.
         var read = OrdinaryRead(
-            request, hash, owners == 1 ? .quorum : level, began: ground.now.instant,
+            request, hash, owners == 1 ? .quorum : level, began: context.now.instant,
             deadline: end, needed: needed, isOwn: isOwn, isPlain: isPlain)
         /// The slowest of those asked, in nanoseconds.
         var usual: Int64 = 0
         // The nearest of them sends the value.
         var sender: Int?
         for _ in 0..<needed {
-            guard let (place, peer) = nextOwner(for: read, ground) else { return false }
+            guard let (place, peer) = nextOwner(for: read, context) else { return false }
             if !isOwn, sender == nil { sender = place }
             read.ask(place, forValue: sender == place)
-            usual = max(usual, ground.peers.all[peer].route.tail.nanoseconds)
+            usual = max(usual, context.peers.all[peer].route.tail.nanoseconds)
         }
-        if usual < ground.retryNanoseconds {
-            read.late = Instant(nanoseconds: ground.now.instant.nanoseconds + usual)
+        if usual < context.retryNanoseconds {
+            read.late = Instant(nanoseconds: context.now.instant.nanoseconds + usual)
             hedging.firstLate = min(hedging.firstLate, read.late)
         }
         hedging.budget.earn()
@@ -73,9 +73,9 @@ extension Reads {
         UnsafeMutableRawBufferPointer(start: start + 2, count: key.count).copyMemory(from: key)
         let question = UnsafeRawBufferPointer(start: start, count: 2 + key.count)
         for turn in 0..<owners {
-            let owner = ground.routes.owner(turn, of: hash.partition)
+            let owner = context.routes.owner(turn, of: hash.partition)
             guard read.isAsked(owner.place) else { continue }
-            ask(owner.peer, sender == owner.place ? .gets : .reads, question, for: id, &ground)
+            ask(owner.peer, sender == owner.place ? .gets : .reads, question, for: id, &context)
         }
         return true
     }
@@ -85,9 +85,9 @@ extension Reads {
 
     private func ask(
         _ peer: Int, _ kind: PeerKind, _ key: UnsafeRawBufferPointer, for id: UInt64,
-        _ ground: inout Ground
+        _ context: inout NodeContext
     ) {
-        ground.peers.all[peer].outbox.add(ground.header(of: kind), kind, id, key)
+        context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, key)
     }
 
     /// The owner to ask next: its place among the owners, and among the peers.
@@ -96,18 +96,18 @@ extension Reads {
     /// reads of a turn share one frame and end in their order, and the load stays even.
     /// With eviction the preferred owner is asked, which has to see what is read (E1).
     private func nextOwner(
-        for read: OrdinaryRead, _ ground: borrowing Ground
+        for read: OrdinaryRead, _ context: borrowing NodeContext
     ) -> (place: Int, peer: Int)? {
         var best: (place: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
-        let asksSuccessor = read.isOwn && ground.limits.eviction != .s3fifo
-        for turn in 0..<ground.routes.ownerCount {
-            let owner = ground.routes.owner(turn, of: read.hash.partition)
+        let asksSuccessor = read.isOwn && context.limits.eviction != .s3fifo
+        for turn in 0..<context.routes.ownerCount {
+            let owner = context.routes.owner(turn, of: read.hash.partition)
             let (place, peer) = (owner.place, owner.peer)
-            guard peer >= 0, !read.isAsked(place), ground.peers.takesMany(at: peer),
-                read.isOwn || ground.peers.all[peer].protocolVersion >= ProtocolVersion.sendsValues
+            guard peer >= 0, !read.isAsked(place), context.peers.takesMany(at: peer),
+                read.isOwn || context.peers.all[peer].protocolVersion >= ProtocolVersion.sendsValues
             else { continue }
-            let rank = ground.peers.all[peer].route.rank(at: ground.now.instant)
+            let rank = context.peers.all[peer].route.rank(at: context.now.instant)
             let order = asksSuccessor ? turn : place
             if (rank, order) < lowest { (best, lowest) = ((place, peer), (rank, order)) }
         }
@@ -115,25 +115,25 @@ extension Reads {
     }
 
     /// The answer takes longer than it usually does: one more owner is asked (R3).
-    mutating func hedge(_ index: Int, _ ground: inout Ground) {
+    mutating func hedge(_ index: Int, _ context: inout NodeContext) {
         let read = ordinary[index]
-        guard let (place, peer) = nextOwner(for: read, ground) else { return }
+        guard let (place, peer) = nextOwner(for: read, context) else { return }
         guard hedging.budget.spend() else {
-            ground.metrics.readHedgesSpared += 1
+            context.metrics.readHedgesSpared += 1
             return
         }
-        ground.metrics.readHedges += 1
-        for turn in 0..<ground.routes.ownerCount {
-            let slow = ground.routes.owner(turn, of: read.hash.partition)
+        context.metrics.readHedges += 1
+        for turn in 0..<context.routes.ownerCount {
+            let slow = context.routes.owner(turn, of: read.hash.partition)
             guard slow.peer >= 0, read.awaits(slow.place) else { continue }
-            ground.peers.all[slow.peer].route.tail.exceeded()
+            context.peers.all[slow.peer].route.tail.exceeded()
         }
         ordinary[index].ask(place, forValue: read.awaitsValue)
         let key = self.key(of: index)
         ask(
             peer, read.awaitsValue ? .gets : .reads,
             UnsafeRawBufferPointer(start: key.baseAddress.map { $0 - 2 }, count: key.count + 2),
-            for: ordinary.id(at: index), &ground)
+            for: ordinary.id(at: index), &context)
     }
 
     private func key(of index: Int) -> UnsafeRawBufferPointer {
@@ -144,39 +144,41 @@ extension Reads {
 
     /// What an owner stores of some keys: their versions.
     mutating func onVersions(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ ground: inout Ground
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> Bool {
         guard body.count % 24 == 0 else { return false }
-        let peer = ground.peers.position(of: owner)
-        var complete = ground.spareBatch.take()
-        defer { ground.spareBatch = complete }
+        let peer = context.peers.position(of: owner)
+        var complete = spareBatch.take()
+        defer { spareBatch = complete }
         for offset in stride(from: 0, to: body.count, by: 24) {
             let id = body.word(at: offset)
             guard let index = ordinary.index(of: id) else { continue }
-            if offset == 0 { noteAnswer(of: owner, to: index, &ground) }
-            guard note(body.version(at: offset + 8), of: index, from: peer, &ground) else {
-                resume(index, &ground)
+            if offset == 0 { noteAnswer(of: owner, to: index, &context) }
+            guard note(body.version(at: offset + 8), of: index, from: peer, &context) else {
+                resume(index, &context, &replica)
                 continue
             }
             guard ordinary[index].isComplete else { continue }
             guard ordinary[index].isOwn else {
-                finish(index, &ground)
+                finish(index, &context, &replica)
                 continue
             }
             complete.append(id, RecordStore.Prefetch(ordinary[index].hash, for: .value))
         }
         for index in complete.indices {
-            let id = complete.item(index, in: ground.store).id
-            if let index = ordinary.index(of: id) { finish(index, &ground) }
+            let id = complete.item(index, in: replica.store).id
+            if let index = ordinary.index(of: id) { finish(index, &context, &replica) }
         }
         return true
     }
 
     /// Handles an owner's batch of read replies that carry values.
     mutating func onValues(
-        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ ground: inout Ground
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> Bool {
-        let peer = ground.peers.position(of: owner)
+        let peer = context.peers.position(of: owner)
         var offset = 0
         while offset + 8 < body.count {
             let rest = UnsafeRawBufferPointer(rebasing: body[(offset + 8)...])
@@ -185,16 +187,16 @@ extension Reads {
             let isFirst = offset == 0
             offset += 8 + record.size
             guard let index = ordinary.index(of: id) else { continue }
-            if isFirst { noteAnswer(of: owner, to: index, &ground) }
+            if isFirst { noteAnswer(of: owner, to: index, &context) }
             noteValue(of: record.valueLength)
             guard !record.isTombstone, record.hasKey(key(of: index)),
-                note(record.version, of: index, from: peer, &ground)
+                note(record.version, of: index, from: peer, &context)
             else {
-                resume(index, &ground)
+                resume(index, &context, &replica)
                 continue
             }
             if ordinary[index].isComplete {
-                finish(index, with: record, &ground)
+                finish(index, with: record, &context, &replica)
             } else {
                 forgetValue(of: index)
                 let isStale = ordinary[index].level == .one
@@ -204,21 +206,21 @@ extension Reads {
         return offset == body.count
     }
 
-    private func noteAnswer(of owner: NodeID, to index: Int, _ ground: inout Ground) {
-        ground.noteAnswer(of: owner, after: ground.now.instant - ordinary[index].began)
+    private func noteAnswer(of owner: NodeID, to index: Int, _ context: inout NodeContext) {
+        context.noteAnswer(of: owner, after: context.now.instant - ordinary[index].began)
     }
 
     /// False when the read must begin anew.
     ///
     /// - Parameter peer: the place among the peers of the owner that has answered.
     private mutating func note(
-        _ version: Version, of index: Int, from peer: Int?, _ ground: inout Ground
+        _ version: Version, of index: Int, from peer: Int?, _ context: inout NodeContext
     ) -> Bool {
         // Late, because this node was stopped: what the owner said may be lost by now.
-        guard ground.now.instant < ordinary[index].deadline,
-            ground.clock.observe(version.clock, at: ground.now.wall),
+        guard context.now.instant < ordinary[index].deadline,
+            context.clock.observe(version.clock, at: context.now.wall),
             let peer,
-            let place = ground.routes.place(ofPeer: peer, in: ordinary[index].hash.partition)
+            let place = context.routes.place(ofPeer: peer, in: ordinary[index].hash.partition)
         else { return false }
         return ordinary[index].note(version, by: place)
     }
@@ -227,7 +229,8 @@ extension Reads {
     ///
     /// - Parameter found: what another owner has just sent.
     private mutating func finish(
-        _ index: Int, with found: RecordView? = nil, _ ground: inout Ground
+        _ index: Int, with found: RecordView? = nil, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         let read = ordinary[index]
         let earlier = read.value.flatMap { self.found.take($0) }
@@ -235,29 +238,29 @@ extension Reads {
         var found = found
         if read.isOwn {
             let key = key(of: index)
-            let record = ground.load(key, read.hash)
-            let answer = ground.ordinaryAnswer(key, record, read.hash.partition)
+            let record = replica.load(key, read.hash, &context)
+            let answer = replica.ordinaryAnswer(key, record, read.hash.partition, context)
             guard let answer, answer.version == read.version else {
-                return resume(index, &ground)
+                return resume(index, &context, &replica)
             }
             found = answer.state == .value ? record : nil
         }
         ordinary.end(at: index)
         if found == nil, earlier == nil {
-            ground.metrics.misses += 1
+            context.metrics.misses += 1
         } else {
-            ground.metrics.hits += 1
+            context.metrics.hits += 1
         }
         if read.isPlain, earlier == nil, let found, !found.contentType.isCollection,
             found.valueLength <= Self.longestOrdinary
         {
-            ground.reply(value: found.value, to: read.request)
+            context.replies.add(value: found.value, to: read.request)
         } else if read.isPlain, earlier == nil, found == nil {
-            ground.reply(plainly: .absent, to: read.request)
+            context.replies.add(plainly: .absent, to: read.request)
         } else {
             let isStale = !read.isOwn && read.level == .one
             let entry = found.map { Entry($0, mayBeStale: isStale) } ?? earlier
-            ground.reply(.entry(entry), to: read.request)
+            context.reply(.entry(entry), to: read.request)
         }
     }
 
@@ -267,35 +270,36 @@ extension Reads {
     }
 
     /// The read begins anew, as one of `single`.
-    mutating func resume(_ index: Int, _ ground: inout Ground) {
+    mutating func resume(_ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
         forgetValue(of: index)
         let (request, deadline) = (ordinary[index].request, ordinary[index].deadline)
         let level = ordinary[index].level
         let key = Key(Array(key(of: index)))
         ordinary.end(at: index)
-        read(key, level: level, purpose: .get(request, []), deadline: deadline, &ground)
+        read(key, level: level, purpose: .get(request, []), deadline: deadline, &context, &replica)
     }
 
     /// Owners that were asked have not answered for as long as one waits.
-    mutating func noteSilence(of read: OrdinaryRead, _ ground: inout Ground) {
-        let owners = ground.topology?.owners(of: read.hash.partition) ?? []
+    mutating func noteSilence(of read: OrdinaryRead, _ context: inout NodeContext) {
+        let owners = context.topology?.owners(of: read.hash.partition) ?? []
         for (place, owner) in owners.enumerated() where read.awaits(place) {
-            ground.noteSilence(of: owner)
+            context.noteSilence(of: owner)
         }
     }
 
     /// Owners that say nothing are asked again, each for itself.
-    mutating func ordinaryDue(_ ground: inout Ground) {
-        let late = ground.now.instant - ground.timeouts.retry
+    mutating func ordinaryDue(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        let late = context.now.instant - context.timeouts.retry
         while let oldest = ordinary.oldest, ordinary[oldest].began <= late {
-            noteSilence(of: ordinary[oldest], &ground)
-            resume(oldest, &ground)
+            noteSilence(of: ordinary[oldest], &context)
+            resume(oldest, &context, &replica)
         }
     }
 
     /// Something has changed for all of them: a node is gone, or owns other keys.
-    mutating func resumeAll(_ ground: inout Ground) {
-        while let oldest = ordinary.oldest { resume(oldest, &ground) }
+    mutating func resumeAll(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        while let oldest = ordinary.oldest { resume(oldest, &context, &replica) }
     }
 }
 

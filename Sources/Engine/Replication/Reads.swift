@@ -7,6 +7,8 @@ struct Reads: ~Copyable {
     /// Reads of clients at QUORUM with their keys, as long as all owners can be reached and agree
     /// (docs/decisions/0040).
     var ordinary: WorkRow<OrdinaryRead>
+    /// A buffer that is reused for each batch of replies.
+    var spareBatch = FrameBatch()
     var found = FoundValues()
     /// All other reads, by their ids.
     var single: [UInt64: PendingRead] = [:]
@@ -33,44 +35,49 @@ struct Reads: ~Copyable {
 
     mutating func read(
         _ key: Key, level: Consistency, atLeast: Version? = nil, ballot: Version? = nil,
-        purpose: PendingRead.Purpose, deadline: Instant, _ ground: inout Ground
+        purpose: PendingRead.Purpose, deadline: Instant, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         let partition = Partition(of: key)
-        let owners = ground.preferred(ground.topology?.owners(of: partition) ?? [])
+        let owners = context.preferred(context.topology?.owners(of: partition) ?? [])
         var read = PendingRead(
             key: key, partition: partition,
             coordinator: ReadCoordinator(
                 owners: owners, level: level, atLeast: atLeast ?? .zero),
-            ballot: ballot, purpose: purpose, deadline: deadline, began: ground.now.instant)
+            ballot: ballot, purpose: purpose, deadline: deadline, began: context.now.instant)
         if let shortfall = Shortfall.ifAny(
-            owners: owners, level: level, isLive: { ground.isReachable($0) })
+            owners: owners, level: level, isLive: { context.isReachable($0) })
         {
-            return finish(read, with: .failed(shortfall), &ground)
+            return finish(read, with: .failed(shortfall), &context, &replica)
         }
-        guard single.count < ground.limits.pendingOperations,
-            bytesHeld <= ground.limits.pendingBytes
+        guard single.count < context.limits.pendingOperations,
+            bytesHeld <= context.limits.pendingBytes
         else {
-            ground.metrics.overloaded += 1
-            return finish(read, with: .failed(ground.tooManyPending(owners, level)), &ground)
+            context.metrics.overloaded += 1
+            return finish(
+                read, with: .failed(context.tooManyPending(owners, level)), &context, &replica)
         }
-        let id = ground.nextID()
+        let id = context.nextID()
         let asks = read.coordinator.start()
-        if !owners.contains(ground.id) { read.bytes = usualValue }
+        if !owners.contains(context.id) { read.bytes = usualValue }
         bytesHeld += read.bytes
         single[id] = read
-        ground.deadlines.add(.read(id), due: ground.now.instant + ground.timeouts.retry)
-        ask(asks, for: id, &ground)
-        planHedge(of: id, &ground)
+        context.timers.add(.read(id), due: context.now.instant + context.timeouts.retry)
+        ask(asks, for: id, &context, &replica)
+        planHedge(of: id, &context)
     }
 
-    mutating func ask(_ asks: [ReadCoordinator.Ask], for id: UInt64, _ ground: inout Ground) {
+    mutating func ask(
+        _ asks: [ReadCoordinator.Ask], for id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         guard let key = single[id]?.key, let deadline = single[id]?.deadline else { return }
         let promise = single[id]?.promise
         var isLocal: ReadCoordinator.Ask?
         var unreachable: [NodeID] = []
         for ask in asks {
             single[id]?.asked.append(ask)
-            if ask.owner == ground.id {
+            if ask.owner == context.id {
                 isLocal = ask
             } else {
                 let body =
@@ -80,60 +87,62 @@ struct Reads: ~Copyable {
                         return promise.encoded(key: key.bytes)
                     } ?? ReadMessage.encoded(wantsValue: ask.wantsValue, key: key.bytes)
                 let kind = promise == nil ? PeerKind.read : .promise
-                if !ground.send(kind, id, body, to: ask.owner, deadline: deadline) {
+                if !context.send(kind, id, body, to: ask.owner, deadline: deadline) {
                     unreachable.append(ask.owner)
                 }
             }
         }
-        if let isLocal { askMyself(isLocal, for: id, &ground) }
-        for owner in unreachable { fail(.unreachable, of: id, from: owner, &ground) }
+        if let isLocal { askMyself(isLocal, for: id, &context, &replica) }
+        for owner in unreachable { fail(.unreachable, of: id, from: owner, &context, &replica) }
     }
 
     private mutating func askMyself(
-        _ ask: ReadCoordinator.Ask, for id: UInt64, _ ground: inout Ground
+        _ ask: ReadCoordinator.Ask, for id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard let key = single[id]?.key, let partition = single[id]?.partition else { return }
-        guard ground.isOwner(of: partition) else {
+        guard context.isOwner(of: partition) else {
             return fail(
-                .notOwner(epoch: ground.topology?.epoch ?? 0), of: id, from: ground.id, &ground)
+                .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, &context,
+                &replica)
         }
         if let promise = single[id]?.promise,
-            !key.bytes.withUnsafeBytes({ ground.grant(promise, on: $0, partition) })
+            !key.bytes.withUnsafeBytes({ replica.grant(promise, on: $0, partition, &context) })
         {
-            return fail(.refused(.conflict), of: id, from: ground.id, &ground)
+            return fail(.refused(.conflict), of: id, from: context.id, &context, &replica)
         }
-        var answer = key.bytes.withUnsafeBytes { ground.answer($0, partition) }
+        var answer = key.bytes.withUnsafeBytes { replica.answer($0, partition, context) }
         if ask.wantsValue, answer.state != .absent, answer.state != .evicted {
-            answer.record = ground.stored(key, partition)
+            answer.record = replica.stored(key, partition, &context)
         }
-        onReadReply(answer, of: id, from: ground.id, epoch: 0, &ground)
+        onReadReply(answer, of: id, from: context.id, epoch: 0, &context, &replica)
     }
 
     /// An owner's answer; nil when it says that it is none.
     mutating func onReadReply(
         _ answer: ReadAnswer?, of id: UInt64, from owner: NodeID, epoch: UInt64,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        if let index = ordinary.index(of: id) { return resume(index, &ground) }
+        if let index = ordinary.index(of: id) { return resume(index, &context, &replica) }
         guard let deadline = single[id]?.deadline else { return }
         // Late, because this node was stopped: what the owner said may be lost by now.
-        guard ground.now.instant < deadline else { return due(id, &ground) }
+        guard context.now.instant < deadline else { return due(id, &context, &replica) }
         if let began = single[id]?.began {
-            ground.noteAnswer(of: owner, after: ground.now.instant - began)
+            context.noteAnswer(of: owner, after: context.now.instant - began)
         }
         // A version that comes once more does not answer the question for the value.
         let isWhole = answer?.isWhole ?? true
         single[id]?.asked.removeAll { $0.owner == owner && (isWhole || !$0.wantsValue) }
         guard let answer else {
-            return fail(.notOwner(epoch: epoch), of: id, from: owner, &ground)
+            return fail(.notOwner(epoch: epoch), of: id, from: owner, &context, &replica)
         }
-        _ = ground.clock.observe(answer.version.clock, at: ground.now.wall)
+        _ = context.clock.observe(answer.version.clock, at: context.now.wall)
         let bytes = answer.record?.value.count ?? 0
         single[id]?.bytes += bytes
         bytesHeld += bytes
-        if isWhole, owner != ground.id { noteValue(of: bytes) }
+        if isWhole, owner != context.id { noteValue(of: bytes) }
         if let step = single[id]?.coordinator.receive(answer, from: owner) {
-            proceed(id, step, &ground)
+            proceed(id, step, &context, &replica)
         }
     }
 
@@ -144,87 +153,93 @@ struct Reads: ~Copyable {
 
     mutating func fail(
         _ silence: ReadCoordinator.Silence, of id: UInt64, from owner: NodeID,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         single[id]?.asked.removeAll { $0.owner == owner }
         if let step = single[id]?.coordinator.receive(silence, from: owner) {
-            proceed(id, step, &ground)
+            proceed(id, step, &context, &replica)
         }
     }
 
-    mutating func proceed(_ id: UInt64, _ step: ReadCoordinator.Step, _ ground: inout Ground) {
+    mutating func proceed(
+        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         switch step {
         case .wait: break
-        case .ask(let asks): ask(asks, for: id, &ground)
-        case .writeBack(let answer, let owners): writeBack(answer, to: owners, for: id, &ground)
+        case .ask(let asks): ask(asks, for: id, &context, &replica)
+        case .writeBack(let answer, let owners): writeBack(answer, to: owners, for: id, &context)
         case .finish(let outcome):
             guard var read = single.removeValue(forKey: id) else { return }
             bytesHeld -= read.bytes
             read.isAnswered = true
             // Operations write anew what they have read.
-            if read.ballot == nil { repair(read, &ground) }
-            finish(read, with: outcome, &ground)
+            if read.ballot == nil { repair(read, &context) }
+            finish(read, with: outcome, &context, &replica)
         }
     }
 
     /// Owners that are silent are asked again; at the deadline the read fails.
-    mutating func due(_ id: UInt64, _ ground: inout Ground) {
+    mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard let read = single[id] else { return }
-        if read.deadline <= ground.now.instant {
-            if let step = single[id]?.coordinator.expire() { proceed(id, step, &ground) }
+        if read.deadline <= context.now.instant {
+            if let step = single[id]?.coordinator.expire() { proceed(id, step, &context, &replica) }
             return
         }
-        let interval = ground.timeouts.retry
-        ground.deadlines.add(.read(id), due: min(read.deadline, ground.now.instant + interval))
+        let interval = context.timeouts.retry
+        context.timers.add(.read(id), due: min(read.deadline, context.now.instant + interval))
         single[id]?.began = nil
-        for ask in read.asked { ground.noteSilence(of: ask.owner) }
+        for ask in read.asked { context.noteSilence(of: ask.owner) }
         if let step = single[id]?.coordinator.giveWay(), step != .wait {
-            return proceed(id, step, &ground)
+            return proceed(id, step, &context, &replica)
         }
-        if let hedge = single[id]?.coordinator.hedge() { ask([hedge], for: id, &ground) }
+        if let hedge = single[id]?.coordinator.hedge() { ask([hedge], for: id, &context, &replica) }
         single[id]?.asked = []
-        ask(read.asked, for: id, &ground)
-        if let step = single[id]?.coordinator.spread() { proceed(id, step, &ground) }
+        ask(read.asked, for: id, &context, &replica)
+        if let step = single[id]?.coordinator.spread() { proceed(id, step, &context, &replica) }
     }
 
-    mutating func failAll(at owner: NodeID, _ ground: inout Ground) {
+    mutating func failAll(
+        at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         for id in single.keys.sorted()
         where single[id]?.asked.contains(where: { $0.owner == owner }) == true {
-            fail(.unreachable, of: id, from: owner, &ground)
+            fail(.unreachable, of: id, from: owner, &context, &replica)
         }
     }
 
     /// What the read was for.
     private mutating func finish(
-        _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ ground: inout Ground
+        _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         switch read.purpose {
         case .operation, .program, .reclaimed, .piece, .opposed:
-            return ground.events.append(.hasRead(read.key, read.purpose, outcome))
+            return context.events.append(.hasRead(read.key, read.purpose, outcome))
         default: break
         }
         if case .failed(let shortfall) = outcome {
-            ground.metrics.readFailures += 1
-            let response = Response.failure(shortfall.failure(naming: { ground.name(of: $0) }))
+            context.metrics.readFailures += 1
+            let response = Response.failure(shortfall.failure(naming: { context.name(of: $0) }))
             if case .get(_, let others) = read.purpose {
-                for other in others { ground.reply(response, to: other) }
+                for other in others { context.reply(response, to: other) }
             }
-            if let request = read.purpose.request { ground.reply(response, to: request) }
+            if let request = read.purpose.request { context.reply(response, to: request) }
             return
         }
         switch read.purpose {
         case .get(let request, let others):
-            let response = Response.entry(entry(outcome, read.coordinator.mayBeStale, &ground))
-            ground.reply(response, to: request)
-            for other in others { ground.reply(response, to: other) }
+            let response = Response.entry(entry(outcome, read.coordinator.mayBeStale, &context))
+            context.reply(response, to: request)
+            for other in others { context.reply(response, to: other) }
         case .delete(let request, let level, let retrying):
-            delete(read, outcome, level: level, retrying: retrying, request, &ground)
-        case .expire(let change): expire(read, outcome, change, &ground)
+            delete(read, outcome, level: level, retrying: retrying, request, &context)
+        case .expire(let change): expire(read, outcome, change, &context)
         case .operation, .program, .reclaimed, .piece, .opposed: break
         case .set(let request, var mutation, let level, let keepsExpiry):
             if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
-            mutation.place = place(after: read, ground)
-            ground.events.append(
+            mutation.place = place(after: read, context)
+            context.events.append(
                 .change(
                     mutation, level: level, .client(request, existed: true),
                     deadline: read.deadline))
@@ -232,13 +247,13 @@ struct Reads: ~Copyable {
     }
 
     private mutating func entry(
-        _ outcome: ReadCoordinator.Outcome, _ mayBeStale: Bool, _ ground: inout Ground
+        _ outcome: ReadCoordinator.Outcome, _ mayBeStale: Bool, _ context: inout NodeContext
     ) -> Entry? {
         guard case .value(let record) = outcome else {
-            ground.metrics.misses += 1
+            context.metrics.misses += 1
             return nil
         }
-        ground.metrics.hits += 1
+        context.metrics.hits += 1
         return Entry(
             value: record.value, contentType: record.contentType, version: record.version,
             expiry: record.expiry, mayBeStale: mayBeStale)

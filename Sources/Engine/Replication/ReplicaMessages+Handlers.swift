@@ -9,8 +9,10 @@ extension WriteMessage: PeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
-        guard let answer = node.ground.replicaWrite(body, longestValue: .max) else { return false }
-        _ = node.ground.send(WriteReplyMessage(answer), envelope.request, to: envelope.sender)
+        guard let answer = node.replica.replicaWrite(body, longestValue: .max, &node.context) else {
+            return false
+        }
+        _ = node.context.send(WriteReplyMessage(answer), envelope.request, to: envelope.sender)
         return true
     }
 }
@@ -20,8 +22,8 @@ extension WriteReplyMessage: DecodedMessage {
 
     func deliver(_ envelope: Envelope, to node: inout Node) {
         let (id, owner) = (envelope.request, envelope.sender)
-        if !node.writes.onWriteReply(reply, of: id, from: owner, &node.ground) {
-            node.hints.onWriteReply(reply, of: id, from: owner, &node.ground)
+        if !node.writes.onWriteReply(reply, of: id, from: owner, &node.context, &node.replica) {
+            node.hints.onWriteReply(reply, of: id, from: owner, &node.context)
         }
     }
 }
@@ -33,8 +35,8 @@ extension ReadMessage: PeerMessage {
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool {
         guard let (wantsValue, key) = decode(body) else { return false }
-        let reply = node.ground.replicaRead(key, wantsValue: wantsValue)
-        _ = node.ground.send(.readReply, envelope.request, reply.body, to: envelope.sender)
+        let reply = node.replica.replicaRead(key, wantsValue: wantsValue, &node.context)
+        _ = node.context.send(.readReply, envelope.request, reply.body, to: envelope.sender)
         return true
     }
 }
@@ -45,6 +47,6 @@ extension ReadReplyMessage: DecodedMessage {
     func deliver(_ envelope: Envelope, to node: inout Node) {
         node.reads.onReadReply(
             answer, of: envelope.request, from: envelope.sender, epoch: envelope.header.epoch,
-            &node.ground)
+            &node.context, &node.replica)
     }
 }

@@ -19,7 +19,7 @@ struct WorkRow<Work>: ~Copyable {
     private var consumed = 0
 
     /// - Parameter first: ids begin anywhere, so that no answer to an earlier life of this node is
-    ///   taken for one to this life. They lie in the upper half; those of `Ground.nextID` do not.
+    ///   taken for one to this life. They lie in the upper half; those of `nextID` do not.
     init(first: UInt64) { self.first = first | 1 << 63 }
 
     /// Including what is over, but began after something that is not.

@@ -7,6 +7,8 @@ struct Writes: ~Copyable {
     /// Writes of clients at QUORUM with their records, as long as all owners can be reached and
     /// agree (docs/decisions/0040).
     var ordinary: WorkRow<OrdinaryWrite>
+    /// A buffer that is reused for each batch of replies.
+    var spareBatch = FrameBatch()
     /// All other writes.
     var single = PendingWrites()
 
@@ -26,16 +28,16 @@ struct Writes: ~Copyable {
     /// Starts a write of a new version, or answers at once why not.
     mutating func write(
         _ mutation: Mutation, level: Consistency, purpose: PendingWrite.Purpose, deadline: Instant,
-        _ ground: inout Ground
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let partition = Partition(of: mutation.key)
-        let owners = ground.topology?.owners(of: partition) ?? []
-        let (version, stamp) = place(mutation.place, partition, &ground)
+        let owners = context.topology?.owners(of: partition) ?? []
+        let (version, stamp) = place(mutation.place, partition, &context, replica)
         var isNew = true
         if case .changing = mutation.place { isNew = false }
         let record = Record(
             key: mutation.key, version: version, kind: mutation.kind,
-            expiry: expiry(mutation.lifetime, of: version, isNew: isNew, ground)
+            expiry: expiry(mutation.lifetime, of: version, isNew: isNew, context)
                 ?? mutation.expiry,
             contentType: mutation.contentType, value: mutation.value
         ).encoded()
@@ -43,31 +45,32 @@ struct Writes: ~Copyable {
         let isLast = stamp != .again && level != .one && owners.count > 1
         let coordinator = WriteCoordinator(
             owners: owners, level: level, version: version, stamp: stamp,
-            last: isLast ? ground.id : nil)
+            last: isLast ? context.id : nil)
         write(
             PendingWrite(
                 coordinator: coordinator, record: record, partition: partition,
                 lifetime: isNew ? mutation.lifetime : nil, purpose: purpose, deadline: deadline,
-                began: ground.now.instant, isNew: isNew),
-            &ground)
+                began: context.now.instant, isNew: isNew),
+            &context, &replica)
     }
 
     private mutating func place(
-        _ place: Mutation.Place, _ partition: Partition, _ ground: inout Ground
+        _ place: Mutation.Place, _ partition: Partition, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> (Version, WriteCoordinator.Stamp) {
         switch place {
-        case .now: return (ground.clock.next(at: ground.now.wall), .clock)
+        case .now: return (context.clock.next(at: context.now.wall), .clock)
         case .again(let version): return (version, .again)
         case .above(let seen):
             // A clock that is too far ahead to follow leaves this one below (V3).
-            let version = ground.clock.next(at: ground.now.wall)
+            let version = context.clock.next(at: context.now.wall)
             return (version, version > seen ? .majority : .clock)
         // Owners refuse what is as old as something that went there for room.
-        case .changing(let seen) where ground.limits.eviction == .s3fifo:
-            return self.place(.above(seen), partition, &ground)
+        case .changing(let seen) where context.limits.eviction == .s3fifo:
+            return self.place(.above(seen), partition, &context, replica)
         case .changing(let seen):
-            let fence = Version.limit(ground.fenceTable.fence(of: partition))
-            return (max(seen, fence).changed(salt: salt(&ground)), .majority)
+            let fence = Version.limit(replica.fenceTable.fence(of: partition))
+            return (max(seen, fence).changed(salt: salt(&context)), .majority)
         }
     }
 
@@ -75,60 +78,66 @@ struct Writes: ~Copyable {
     /// the same record (V2). It counts from the present when the stamp says nothing of it: that of
     /// a changed record is as old as the record, and others may be ahead of the time.
     private func expiry(
-        _ lifetime: Duration?, of version: Version, isNew: Bool, _ ground: borrowing Ground
+        _ lifetime: Duration?, of version: Version, isNew: Bool, _ context: borrowing NodeContext
     ) -> WallTime? {
         let stamp = version.clock.wall
-        let isRight = isNew && stamp - ground.now.wall <= VersionClock.tolerance
-        return lifetime.map { (isRight ? stamp : ground.now.wall) + $0 }
+        let isRight = isNew && stamp - context.now.wall <= VersionClock.tolerance
+        return lifetime.map { (isRight ? stamp : context.now.wall) + $0 }
     }
 
     /// Never the same again in the cluster.
-    private func salt(_ ground: inout Ground) -> UInt64 {
-        Mix.fold(ground.clock.origin, ground.nextID() | 1 << 63)
+    private func salt(_ context: inout NodeContext) -> UInt64 {
+        Mix.fold(context.clock.origin, context.nextID() | 1 << 63)
     }
 
     /// Starts a write of a record that has its version.
-    mutating func write(_ write: PendingWrite, _ ground: inout Ground) {
+    mutating func write(
+        _ write: PendingWrite, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         let (owners, level) = (write.coordinator.owners, write.coordinator.level)
         if let shortfall = Shortfall.ifAny(
-            owners: owners, level: level, isLive: { ground.isReachable($0) })
+            owners: owners, level: level, isLive: { context.isReachable($0) })
         {
-            return finish(write, with: .failed(shortfall), &ground)
+            return finish(write, with: .failed(shortfall), &context)
         }
-        guard single.hasRoom(for: write.record.count, ground.limits) else {
-            ground.metrics.overloaded += 1
-            return finish(write, with: .failed(ground.tooManyPending(owners, level)), &ground)
+        guard single.hasRoom(for: write.record.count, context.limits) else {
+            context.metrics.overloaded += 1
+            return finish(write, with: .failed(context.tooManyPending(owners, level)), &context)
         }
-        let id = ground.nextID()
+        let id = context.nextID()
         single.insert(write, id)
-        ground.deadlines.add(.write(id), due: ground.now.instant + ground.timeouts.retry)
-        send(id, to: owners, isFirst: true, &ground)
+        context.timers.add(.write(id), due: context.now.instant + context.timeouts.retry)
+        send(id, to: owners, isFirst: true, &context, &replica)
     }
 
     /// Sends the attempt to owners and takes the answers that are there at once: this node's own,
     /// and those of owners that cannot be reached.
     mutating func send(
-        _ id: UInt64, to owners: [NodeID], isFirst: Bool, _ ground: inout Ground
+        _ id: UInt64, to owners: [NodeID], isFirst: Bool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard let write = single[id] else { return }
         let expected = write.isRepair ? write.coordinator.version : nil
-        let isForOthers = owners.count > 1 || owners.first != ground.id
+        let isForOthers = owners.count > 1 || owners.first != context.id
         let message = WriteMessage(expected: expected, ballot: write.ballot)
         let body = isForOthers ? message.encoded(with: write.record, answers: write.answers) : []
         var answers: [(NodeID, WriteCoordinator.Reply)] = []
-        for owner in owners where owner != ground.id {
+        for owner in owners where owner != context.id {
             // Who is dead gets a hint; its outbox would only fill up.
             let isSent =
-                !(isFirst && !ground.isReachable(owner))
-                && ground.send(.write, id, body, to: owner, deadline: write.deadline)
+                !(isFirst && !context.isReachable(owner))
+                && context.send(.write, id, body, to: owner, deadline: write.deadline)
             // Of an attempt that was sent before nobody can say that it never arrived.
             if !isSent, isFirst { answers.append((owner, .unreachable)) }
         }
-        if owners.contains(ground.id), !write.coordinator.isKeptBack {
-            let answer = ground.merge(write.record, expected: expected, ballot: write.ballot)
-            answers.append((ground.id, answer))
+        if owners.contains(context.id), !write.coordinator.isKeptBack {
+            let answer = replica.merge(
+                write.record, expected: expected, ballot: write.ballot, &context)
+            answers.append((context.id, answer))
         }
-        for (owner, answer) in answers { onWriteReply(answer, of: id, from: owner, &ground) }
+        for (owner, answer) in answers {
+            onWriteReply(answer, of: id, from: owner, &context, &replica)
+        }
     }
 
     /// One owner's answer to one attempt. Unknown attempts are over, and so are those whose
@@ -137,14 +146,15 @@ struct Writes: ~Copyable {
     /// False when no such attempt is known.
     @discardableResult
     mutating func onWriteReply(
-        _ reply: WriteCoordinator.Reply, of id: UInt64, from owner: NodeID, _ ground: inout Ground
+        _ reply: WriteCoordinator.Reply, of id: UInt64, from owner: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
-        if let index = ordinary.index(of: id) { resume(index, &ground) }
+        if let index = ordinary.index(of: id) { resume(index, &context) }
         if let began = single[id]?.began, reply.isAnswer {
-            ground.noteAnswer(of: owner, after: ground.now.instant - began)
+            context.noteAnswer(of: owner, after: context.now.instant - began)
         }
         let step = single.update(id) { write in
-            guard ground.now.instant < write.deadline else { return write.coordinator.expire() }
+            guard context.now.instant < write.deadline else { return write.coordinator.expire() }
             // The owner waits for a later operation, which may wait for the one that reads here.
             let step = write.coordinator.receive(
                 reply, from: owner, attempt: write.coordinator.version)
@@ -152,22 +162,28 @@ struct Writes: ~Copyable {
             return write.coordinator.expire(.conflict)
         }
         guard let step else { return false }
-        if reply == .promised, step == .wait { askAgain(id, &ground) }
-        if step == .wait { lookAround(id, &ground) } else { proceed(id, step, &ground) }
+        if reply == .promised, step == .wait { askAgain(id, &context) }
+        if step == .wait {
+            lookAround(id, &context, &replica)
+        } else {
+            proceed(id, step, &context, &replica)
+        }
         return true
     }
 
     mutating func askAgain(
-        _ id: UInt64, after pause: Duration = .milliseconds(5), _ ground: inout Ground
+        _ id: UInt64, after pause: Duration = .milliseconds(5), _ context: inout NodeContext
     ) {
         guard single[id]?.asksAgain == false else { return }
         _ = single.update(id) { $0.asksAgain = true }
-        ground.goOn(.askAgain(id), after: pause)
+        context.goOn(.askAgain(id), after: pause)
     }
 
     /// Owners that had promised to wait for an operation may have done so by now, and a majority
     /// may hold what others have written.
-    mutating func askAgainDue(_ id: UInt64, _ ground: inout Ground) {
+    mutating func askAgainDue(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         let owners = single.update(id) { write in
             write.asksAgain = false
             let owners = write.coordinator.promised
@@ -178,12 +194,13 @@ struct Writes: ~Copyable {
             return owners
         }
         guard let owners else { return }
-        send(id, to: owners, isFirst: false, &ground)
-        lookAround(id, &ground)
+        send(id, to: owners, isFirst: false, &context, &replica)
+        lookAround(id, &context, &replica)
     }
 
     mutating func proceed(
-        _ id: UInt64, _ step: WriteCoordinator.Step, _ ground: inout Ground
+        _ id: UInt64, _ step: WriteCoordinator.Step, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         switch step {
         case .wait: break
@@ -191,83 +208,87 @@ struct Writes: ~Copyable {
             guard let write = single[id] else { break }
             let answer =
                 write.coordinator.stamp == .clock
-                ? ground.mergeOwn(write.record)
-                : ground.merge(write.record, expected: nil, ballot: write.ballot)
-            onWriteReply(answer, of: id, from: ground.id, &ground)
+                ? replica.mergeOwn(write.record, &context)
+                : replica.merge(write.record, expected: nil, ballot: write.ballot, &context)
+            onWriteReply(answer, of: id, from: context.id, &context, &replica)
             return
-        case .restamp(let above): restamp(id, above: above, &ground)
+        case .restamp(let above): restamp(id, above: above, &context, &replica)
         case .finish(let outcome):
             guard let write = single[id], !write.isAnswered else { break }
             _ = single.update(id) { $0.isAnswered = true }
-            finish(write, with: outcome, &ground)
+            finish(write, with: outcome, &context)
         }
-        settle(id, &ground)
+        settle(id, &context, &replica)
     }
 
     /// A write that is answered waits on for the last owners only while it makes sense: they can be
     /// reached, and there is room for new writes beside those that wait.
-    mutating func settle(_ id: UInt64, _ ground: inout Ground) {
+    mutating func settle(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
         guard let write = single[id], write.isAnswered else { return }
         let missing = write.coordinator.missing
         let full = write.coordinator.full
-        if missing.allSatisfy({ !ground.isReachable($0) || full.contains($0) })
-            || single.isCrowded(ground.limits)
+        if missing.allSatisfy({ !context.isReachable($0) || full.contains($0) })
+            || single.isCrowded(context.limits)
         {
-            giveUp(id, &ground)
+            giveUp(id, &context, &replica)
         }
     }
 
     /// Writes again above what others wrote, as the same operation (W2). The old attempt's id is
     /// forgotten, so its late answers count for nothing.
-    private mutating func restamp(_ id: UInt64, above obstacle: Version, _ ground: inout Ground) {
+    private mutating func restamp(
+        _ id: UInt64, above obstacle: Version, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         var obstacle = obstacle
         if let write = single[id], write.coordinator.isKeptBack {
-            let (stored, reply) = earlier(write, ground)
+            let (stored, reply) = earlier(write, context, replica)
             if let reply, let step = single.update(id, { $0.coordinator.wasStored(reply) }) {
-                return proceed(id, step, &ground)
+                return proceed(id, step, &context, &replica)
             }
             obstacle = max(obstacle, stored)
         }
         guard var write = single.remove(id) else { return }
-        ground.metrics.restamps += 1
+        context.metrics.restamps += 1
         let next: Version?
         if write.coordinator.stamp == .majority {
             // Above a fence, and below whatever was written since.
-            next = obstacle.changed(salt: salt(&ground))
+            next = obstacle.changed(salt: salt(&context))
         } else {
-            next = ground.clock.next(above: obstacle, at: ground.now.wall)
+            next = context.clock.next(above: obstacle, at: context.now.wall)
         }
         guard let next else {
             // The other clock is further ahead than this node may follow (V3).
             let step = write.coordinator.expire()
-            if case .finish(let outcome) = step { finish(write, with: outcome, &ground) }
+            if case .finish(let outcome) = step { finish(write, with: outcome, &context) }
             return
         }
         // What lies directly above something older says nothing of the time.
         let lifetime = write.coordinator.stamp == .majority ? nil : write.lifetime
-        let expiry = expiry(lifetime, of: next, isNew: true, ground)
+        let expiry = expiry(lifetime, of: next, isNew: true, context)
         Record.restamp(&write.record, next, expiry: expiry)
         write.coordinator.restarted(version: next)
-        write.began = ground.now.instant
+        write.began = context.now.instant
         write.asksAgain = false
-        let attempt = ground.nextID()
+        let attempt = context.nextID()
         single.insert(write, attempt)
-        ground.deadlines.add(.write(attempt), due: ground.now.instant + ground.timeouts.retry)
-        send(attempt, to: write.coordinator.owners, isFirst: true, &ground)
+        context.timers.add(.write(attempt), due: context.now.instant + context.timeouts.retry)
+        send(attempt, to: write.coordinator.owners, isFirst: true, &context, &replica)
     }
 
     /// The retry interval has passed: owners that have not answered are asked again, which is
     /// idempotent; at the deadline the operation is given up.
-    mutating func due(_ id: UInt64, _ ground: inout Ground) {
+    mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard let write = single[id] else { return }
-        if write.deadline <= ground.now.instant {
+        if write.deadline <= context.now.instant {
             if let step = single.update(id, { $0.coordinator.expire() }) {
-                proceed(id, step, &ground)
+                proceed(id, step, &context, &replica)
             }
-            return giveUp(id, &ground)
+            return giveUp(id, &context, &replica)
         }
-        let interval = ground.timeouts.retry
-        ground.deadlines.add(.write(id), due: min(write.deadline, ground.now.instant + interval))
+        let interval = context.timeouts.retry
+        context.timers.add(.write(id), due: min(write.deadline, context.now.instant + interval))
         _ = single.update(id) {
             $0.coordinator.repeated()
             $0.began = nil
@@ -275,50 +296,54 @@ struct Writes: ~Copyable {
         let full = write.coordinator.full
         let missing = write.coordinator.missing.filter { !full.contains($0) }
         for owner in missing where !write.coordinator.hasHeard(of: owner) {
-            ground.noteSilence(of: owner)
+            context.noteSilence(of: owner)
         }
-        let waiting = missing.filter { !ground.peers.isHeld($0) }
-        send(id, to: waiting, isFirst: false, &ground)
+        let waiting = missing.filter { !context.peers.isHeld($0) }
+        send(id, to: waiting, isFirst: false, &context, &replica)
     }
 
     /// The connection to an owner broke: its answers will not come.
-    mutating func failAll(at owner: NodeID, _ ground: inout Ground) {
+    mutating func failAll(
+        at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         for id in single.ids where single[id]?.coordinator.owners.contains(owner) == true {
-            onWriteReply(.lost, of: id, from: owner, &ground)
+            onWriteReply(.lost, of: id, from: owner, &context, &replica)
         }
     }
 
     /// Owners that still lack the write get it later (H1). Where nobody is known to hold it, that
     /// would bring back what its writer was told had failed; then their partition is compared.
-    private mutating func giveUp(_ id: UInt64, _ ground: inout Ground) {
+    private mutating func giveUp(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         guard let write = single.remove(id) else { return }
         // Nobody would bring it here: this node was stopped while others took it.
         if write.coordinator.isMissingHere,
-            ground.merge(write.record, expected: nil, ballot: write.ballot) != .accepted
+            replica.merge(write.record, expected: nil, ballot: write.ballot, &context) != .accepted
         {
-            ground.noteMissed(write.partition)
+            replica.noteMissed(write.partition, context)
         }
         let missing = write.coordinator.missing
         guard !write.coordinator.holders.isEmpty else {
-            for owner in missing { ground.markDirty(write.partition, at: owner) }
+            for owner in missing { context.markDirty(write.partition, at: owner) }
             return
         }
-        ground.events.append(.missed(write, by: missing))
+        context.events.append(.missed(write, by: missing))
     }
 
     /// Answers whoever asked for the write.
     private mutating func finish(
-        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ ground: inout Ground
+        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: inout NodeContext
     ) {
         switch write.purpose {
         case .client(let request, let existed):
-            ground.metrics.count(write: outcome)
-            ground.reply(response(to: outcome, write, existed: existed, ground), to: request)
+            context.metrics.count(write: outcome)
+            context.reply(response(to: outcome, write, existed: existed, context), to: request)
         case .retry(let request, let existed):
-            ground.metrics.count(write: outcome)
-            ground.reply(retried(outcome, write, existed: existed, ground), to: request)
+            context.metrics.count(write: outcome)
+            context.reply(retried(outcome, write, existed: existed, context), to: request)
         case .readRepair, .operation, .piece, .program, .decided:
-            ground.events.append(.hasWritten(write.purpose, write.partition, outcome))
+            context.events.append(.hasWritten(write.purpose, write.partition, outcome))
         case .cleanup: break
         }
     }
@@ -327,7 +352,7 @@ struct Writes: ~Copyable {
     /// they never held it. A newer version tells that it never will any more, if it has not.
     private func retried(
         _ outcome: WriteCoordinator.Outcome, _ write: PendingWrite, existed: Bool,
-        _ ground: borrowing Ground
+        _ context: borrowing NodeContext
     ) -> Response {
         let version = write.coordinator.version
         switch outcome {
@@ -352,13 +377,13 @@ struct Writes: ~Copyable {
                 + " before, or never will"
             return .failure(Failure(.conflict, text, isDefinite: false, version: version))
         case .failed, .written:
-            return response(to: outcome, write, existed: existed, ground).indefinite
+            return response(to: outcome, write, existed: existed, context).indefinite
         }
     }
 
     private func response(
         to outcome: WriteCoordinator.Outcome, _ write: PendingWrite, existed: Bool,
-        _ ground: borrowing Ground
+        _ context: borrowing NodeContext
     ) -> Response {
         switch outcome {
         case .written(let version, let acks):
@@ -370,7 +395,7 @@ struct Writes: ~Copyable {
             .failure(
                 Failure(
                     .conflict, "\(newer) was written at the same time", isDefinite: isDefinite))
-        case .failed(let shortfall): .failure(shortfall.failure(naming: { ground.name(of: $0) }))
+        case .failed(let shortfall): .failure(shortfall.failure(naming: { context.name(of: $0) }))
         }
     }
 }

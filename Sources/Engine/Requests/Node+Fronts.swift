@@ -9,7 +9,7 @@ extension Node {
     package mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID
     ) -> Bool {
-        hasRoom && reads.begin(getting: key, hash, level: level, id, &ground)
+        hasRoom && reads.begin(getting: key, hash, level: level, id, &context)
     }
 
     /// What a Redis client sets at QUORUM. False when it must go another way; then nothing has
@@ -20,37 +20,39 @@ extension Node {
     ) -> Bool {
         hasRoom
             && writes.begin(
-                setting: key, hash, to: value, expiry: expiry, level: level, id, &ground)
+                setting: key, hash, to: value, expiry: expiry, level: level, id, &context)
     }
 
     /// Does what a client wants done to several keys in one step. The reply comes as `.operated`,
     /// or the names of keys are asked for by `Effect.names`.
     package mutating func run(_ program: Program, _ request: RequestID) {
-        guard ground.topology != nil else {
-            return ground.reply(.failure(notReady), to: request)
+        guard context.topology != nil else {
+            return context.reply(.failure(notReady), to: request)
         }
-        ground.metrics.requests += 1
-        operations.run(program, request, &ground)
+        context.metrics.requests += 1
+        operations.run(program, request, &context, &replica)
         passOn()
     }
 
     /// The key may hold a collection in pieces (docs/decisions/0048) once it is read, as far as
     /// this node can tell: also because the same connection has just sent what may make it long.
     package func mayHavePieces(_ key: UnsafeRawBufferPointer, readBy session: UInt64) -> Bool {
-        guard ground.order.isFree(KeyOrder.line(of: session, key.bytes)) else { return true }
+        guard context.replies.order.isFree(KeyOrder.line(of: session, key.bytes)) else {
+            return true
+        }
         let partition = Slot(of: key.bytes).partition
-        let hash = ground.store.hash(of: key, partition: partition)
-        guard ground.isOwner(of: partition) else { return ground.longElsewhere.contains(hash) }
-        return ground.store.find(key, hash)?.contentType.hasPieces ?? false
+        let hash = replica.store.hash(of: key, partition: partition)
+        guard context.isOwner(of: partition) else { return longElsewhere.contains(hash) }
+        return replica.store.find(key, hash)?.contentType.hasPieces ?? false
     }
 
     /// A read has found such a collection.
     package mutating func noteLong(_ key: Key) {
         let partition = Partition(of: key)
-        guard !ground.isOwner(of: partition) else { return }
-        if ground.longElsewhere.count >= 10_000 { ground.longElsewhere = [] }
-        let hash = key.bytes.withUnsafeBytes { ground.store.hash(of: $0, partition: partition) }
-        ground.longElsewhere.insert(hash)
+        guard !context.isOwner(of: partition) else { return }
+        if longElsewhere.count >= 10_000 { longElsewhere = [] }
+        let hash = key.bytes.withUnsafeBytes { replica.store.hash(of: $0, partition: partition) }
+        longElsewhere.insert(hash)
     }
 
     /// Clients that wait for what is not there, as in BLPOP.
@@ -58,6 +60,6 @@ extension Node {
 
     /// Ends the wait of a client, as when its time is up. False when it waits for nothing.
     package mutating func unblock(_ session: UInt64, withError: Bool) -> Bool {
-        operations.unblock(session, withError: withError, &ground)
+        operations.unblock(session, withError: withError, &context, &replica)
     }
 }

@@ -6,25 +6,25 @@ extension Node {
     mutating func onRequest(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .grepNext, .grepCancel: break
-        default: ground.metrics.requests += 1
+        default: context.metrics.requests += 1
         }
         let end =
-            ground.now.instant
-            + min(deadline ?? .seconds(3600), ground.timeouts.operation)
+            context.now.instant
+            + min(deadline ?? .seconds(3600), context.timeouts.operation)
         guard let key = request.orderedKey else {
             return start(request, id, deadline: deadline)
         }
         var id = id
         id.line = KeyOrder.line(of: id.session, key)
-        guard ground.order.enter(id.line, request, id, deadline: end) else { return }
+        guard context.replies.order.enter(id.line, request, id, deadline: end) else { return }
         start(request, id, after: .zero, until: end)
     }
 
     /// Requests whose connection has been answered what it asked before about the same key.
     mutating func startWaiting() {
-        while let (next, written) = ground.order.takeReady() {
-            guard ground.now.instant < next.deadline else {
-                ground.reply(.failure(Self.neverBegan), to: next.id)
+        while let (next, written) = context.replies.order.takeReady() {
+            guard context.now.instant < next.deadline else {
+                context.reply(.failure(Self.neverBegan), to: next.id)
                 continue
             }
             // What a majority answers is never older anyway.
@@ -43,22 +43,23 @@ extension Node {
         switch request {
         case .get(let key, let level, let atLeast):
             guard accepts(key, id) else { return }
-            let others = ground.order.takeEqual(id.line, to: request)
-            let level = level ?? ground.configuration.readConsistency
+            let others = context.replies.order.takeEqual(id.line, to: request)
+            let level = level ?? context.configuration.readConsistency
             if atLeast == nil, others.isEmpty, level == .quorum || written == .zero,
-                reads.begin(key, level, id, until: end, &ground)
+                reads.begin(key, level, id, until: end, &context, replica)
             {
                 return
             }
             reads.read(
                 key, level: level, atLeast: atLeast ?? written, purpose: .get(id, others),
-                deadline: end, &ground)
+                deadline: end, &context, &replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
-            guard accepts(key, id), accepts(value, id), ground.knowsTime(id),
+            guard accepts(key, id), accepts(value, id), context.knowsTime(id),
                 accepts(retrying, keepingExpiry: expiration == .keep, id)
             else { return }
-            if retrying == nil, (level ?? ground.configuration.writeConsistency) == .quorum,
-                writes.begin(setting: key, value, contentType, expiration, id, until: end, &ground)
+            if retrying == nil, (level ?? context.configuration.writeConsistency) == .quorum,
+                writes.begin(
+                    setting: key, value, contentType, expiration, id, until: end, &context, replica)
             {
                 return
             }
@@ -67,35 +68,38 @@ extension Node {
                 place: retrying.map(Mutation.Place.again) ?? .now)
             set(mutation, expiration, level: level, id, deadline: end)
         case .delete(let key, let level, let retrying):
-            guard accepts(key, id), ground.knowsTime(id),
+            guard accepts(key, id), context.knowsTime(id),
                 accepts(retrying, keepingExpiry: false, id)
             else { return }
-            let level = level ?? ground.configuration.writeConsistency
+            let level = level ?? context.configuration.writeConsistency
             reads.read(
                 key, level: level, atLeast: written,
-                purpose: .delete(id, level, retrying: retrying), deadline: end, &ground)
+                purpose: .delete(id, level, retrying: retrying), deadline: end, &context, &replica)
         case .expire(let key, let expiration, let level):
-            guard accepts(key, id), ground.knowsTime(id) else { return }
-            let level = level ?? ground.configuration.writeConsistency
+            guard accepts(key, id), context.knowsTime(id) else { return }
+            let level = level ?? context.configuration.writeConsistency
             reads.read(
                 key, level: level, atLeast: written,
                 purpose: .expire(ExpiryChange(request: id, expiration: expiration, level: level)),
-                deadline: end, &ground)
+                deadline: end, &context, &replica)
         case .operate(let key, let operation):
             guard accepts(key, id) else { return }
-            if let read = CollectionRead(operation), ground.isOwner(of: Partition(of: key)),
-                let page = read.reply(localChunk: { Operations.localChunk($0, of: key, &ground) })
+            if let read = CollectionRead(operation), context.isOwner(of: Partition(of: key)),
+                let page = read.reply(localChunk: {
+                    Operations.localChunk($0, of: key, &context, &replica)
+                })
             {
-                return ground.reply(.operated(page, .zero), to: id)
+                return context.reply(.operated(page, .zero), to: id)
             }
-            guard ground.knowsTime(id) else { return }
-            let more = operation.mayJoin ? ground.order.takeOperations(id.line) : []
+            guard context.knowsTime(id) else { return }
+            let more = operation.mayJoin ? context.replies.order.takeOperations(id.line) : []
             guard !more.isEmpty else {
-                return operations.operate(operation, on: key, .client(id), until: end, &ground)
+                return operations.operate(
+                    operation, on: key, .client(id), until: end, &context, &replica)
             }
             operations.operate(
                 Operation(together: [operation] + more.map(\.operation)), on: key,
-                .clients([id] + more.map(\.id)), until: end, &ground)
+                .clients([id] + more.map(\.id)), until: end, &context, &replica)
         default: break
         }
     }
@@ -105,26 +109,26 @@ extension Node {
         switch request {
         case .get, .set, .delete, .expire, .operate: break
         case .grep(let query):
-            guard ground.topology != nil else { return ground.reply(.failure(notReady), to: id) }
-            greps.begin(query, id, deadline: deadline, &ground)
-        case .grepNext(let stream): greps.next(stream, id, &ground)
-        case .grepCancel(let stream): greps.cancel(stream, id, &ground)
+            guard context.topology != nil else { return context.reply(.failure(notReady), to: id) }
+            greps.begin(query, id, deadline: deadline, &context, replica)
+        case .grepNext(let stream): greps.next(stream, id, &context)
+        case .grepCancel(let stream): greps.cancel(stream, id, &context)
         case .topology:
-            ground.reply(ground.topology.map(Response.topology) ?? .failure(notReady), to: id)
-        case .members: ground.reply(.members(members()), to: id)
-        case .explain(let key): ground.reply(explanation(of: key), to: id)
+            context.reply(context.topology.map(Response.topology) ?? .failure(notReady), to: id)
+        case .members: context.reply(.members(members()), to: id)
+        case .explain(let key): context.reply(explanation(of: key), to: id)
         case .flush:
-            guard ground.topology != nil else { return ground.reply(.failure(notReady), to: id) }
-            flushes.begin(id, &ground)
-        case .settings: ground.reply(.settings(ground.configuration.settings), to: id)
-        case .condition: ground.reply(.condition(condition), to: id)
-        case .keyring(let request): keyring.onKeyring(request, id, &ground)
-        case .repair(let request): ground.reply(repaired(request), to: id)
+            guard context.topology != nil else { return context.reply(.failure(notReady), to: id) }
+            flushes.begin(id, &context, &replica)
+        case .settings: context.reply(.settings(context.configuration.settings), to: id)
+        case .condition: context.reply(.condition(condition), to: id)
+        case .keyring(let request): keyring.onKeyring(request, id, &context)
+        case .repair(let request): context.reply(repaired(request), to: id)
         case .chaos(let request):
-            guard ground.configuration.allowsChaos else {
-                return ground.reply(.failure(Self.chaosIsOff), to: id)
+            guard context.configuration.allowsChaos else {
+                return context.reply(.failure(Self.chaosIsOff), to: id)
             }
-            ground.effects.append(.chaos(request, id))
+            context.effects.append(.chaos(request, id))
         }
     }
 
@@ -132,7 +136,7 @@ extension Node {
         _ mutation: Mutation, _ expiration: Expiration, level: Consistency?, _ id: RequestID,
         deadline: Instant
     ) {
-        let level = level ?? ground.configuration.writeConsistency
+        let level = level ?? context.configuration.writeConsistency
         var mutation = mutation
         switch expiration {
         case .never, .keep: break
@@ -144,37 +148,38 @@ extension Node {
             let purpose = PendingRead.Purpose.set(
                 id, mutation, level: level, keepsExpiry: expiration == .keep)
             return reads.read(
-                mutation.key, level: level, purpose: purpose, deadline: deadline, &ground)
+                mutation.key, level: level, purpose: purpose, deadline: deadline, &context, &replica
+            )
         }
         writes.write(
             mutation, level: level,
             purpose: isRetry ? .retry(id, existed: true) : .client(id, existed: true),
-            deadline: deadline, &ground)
+            deadline: deadline, &context, &replica)
     }
 
     /// Whether a write may end without an answer to the question if it must be stamped anew: while
     /// an owner is away and this node is none, nobody could tell that no read has found it (W2).
     private func mustLookFirst(_ key: Key, _ level: Consistency) -> Bool {
         let partition = Partition(of: key)
-        guard level != .one, !ground.isOwner(of: partition), let topology = ground.topology else {
+        guard level != .one, !context.isOwner(of: partition), let topology = context.topology else {
             return false
         }
-        return !topology.owners(of: partition).allSatisfy { ground.isReachable($0) }
+        return !topology.owners(of: partition).allSatisfy { context.isReachable($0) }
     }
 
     private mutating func accepts(_ key: Key, _ id: RequestID) -> Bool {
-        if ground.topology == nil {
-            ground.reply(.failure(notReady), to: id)
+        if context.topology == nil {
+            context.reply(.failure(notReady), to: id)
             return false
         }
-        guard let refusal = ground.refusal(ofKey: key.bytes.count) else { return true }
-        ground.reply(.failure(refusal), to: id)
+        guard let refusal = context.refusal(ofKey: key.bytes.count) else { return true }
+        context.reply(.failure(refusal), to: id)
         return false
     }
 
     private mutating func accepts(_ value: [UInt8], _ id: RequestID) -> Bool {
-        guard let refusal = ground.refusal(ofValue: value.count) else { return true }
-        ground.reply(.failure(refusal), to: id)
+        guard let refusal = context.refusal(ofValue: value.count) else { return true }
+        context.reply(.failure(refusal), to: id)
         return false
     }
 
@@ -184,11 +189,11 @@ extension Node {
     ) -> Bool {
         guard let retrying else { return true }
         if keepingExpiry {
-            ground.reply(.failure(Self.retryKeepsExpiry), to: id)
+            context.reply(.failure(Self.retryKeepsExpiry), to: id)
             return false
         }
-        guard !ground.clock.observe(retrying.clock, at: ground.now.wall) else { return true }
-        ground.reply(.failure(Self.versionAhead(retrying)), to: id)
+        guard !context.clock.observe(retrying.clock, at: context.now.wall) else { return true }
+        context.reply(.failure(Self.versionAhead(retrying)), to: id)
         return false
     }
 }
@@ -196,7 +201,7 @@ extension Node {
 /// What nodes say when they cannot.
 extension Node {
     var notReady: Failure {
-        Failure(.notReady, "this node belongs to no cluster yet: \(formation.waiting(ground))")
+        Failure(.notReady, "this node belongs to no cluster yet: \(formation.waiting(context))")
     }
 
     private static let neverBegan = Failure(

@@ -7,13 +7,12 @@ extension Node {
     /// Whether clients may begin more. Below the bounds of requests and of what waits for one peer,
     /// because what is begun now grows before it ends (W6).
     package var hasRoom: Bool {
-        let limits = ground.limits
+        let limits = context.limits
         let pending = reads.count + writes.count + operations.count
         let read =
-            reads.bytesHeld + (ground.effects.isEmpty ? 0 : ground.replyBytes)
-            + ground.plainReplies.bytes
+            reads.bytesHeld + context.replies.pendingBytes(hasEffects: !context.effects.isEmpty)
         let written =
-            writes.single.unansweredBytes + writes.ordinary.bytes + ground.order.bytes
+            writes.single.unansweredBytes + writes.ordinary.bytes + context.replies.order.bytes
         return pending < limits.pendingOperations / 2 && read < limits.pendingBytes / 4
             && written < limits.outboxBytes / 2
     }
@@ -22,20 +21,20 @@ extension Node {
     /// newer value, and of keys that it does not own it guesses. While all values are short, none
     /// is looked up: the bounds on the number of requests are enough for those.
     package func expectedBytes(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Int {
-        if !ground.store.hasLongRecords, ground.isOwner(of: hash.partition) { return 0 }
-        if let record = ground.store.find(key, hash) { return record.valueLength }
-        return ground.isOwner(of: hash.partition) ? 0 : max(reads.usualValue, Self.leastForeign)
+        if !replica.store.hasLongRecords, context.isOwner(of: hash.partition) { return 0 }
+        if let record = replica.store.find(key, hash) { return record.valueLength }
+        return context.isOwner(of: hash.partition) ? 0 : max(reads.usualValue, Self.leastForeign)
     }
 
     /// Estimated bytes that a read will return, for a key that has not been hashed yet.
     package func expectedBytes(_ key: UnsafeRawBufferPointer) -> Int {
-        expectedBytes(key, ground.store.hash(of: key, partition: Slot(of: key.bytes).partition))
+        expectedBytes(key, replica.store.hash(of: key, partition: Slot(of: key.bytes).partition))
     }
 
     /// Whether a request of the connection about this key would begin at once, because nothing that
     /// it asked about the key before is under way.
     package func isFree(_ key: UnsafeRawBufferPointer, for session: UInt64) -> Bool {
-        ground.order.isFree(KeyOrder.line(of: session, key.bytes))
+        context.replies.order.isFree(KeyOrder.line(of: session, key.bytes))
     }
 
     /// Bytes that a request will hold until it is answered; nil for those that touch no value.

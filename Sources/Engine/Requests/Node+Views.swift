@@ -6,41 +6,42 @@ import GrepvineStorage
 extension Node {
     /// Every member of the topology and every node that gossip knows, by id.
     package func members() -> [MemberStatus] {
-        var ids = Set(ground.topology?.members.map(\.id) ?? [])
+        var ids = Set(context.topology?.members.map(\.id) ?? [])
         // Whoever came, was no member and went is nobody's business.
         ids.formUnion(
-            ground.gossip.members.filter { ground.topology == nil || $0.liveness.isLive }.map(\.id))
+            context.gossip.members.filter { context.topology == nil || $0.liveness.isLive }.map(
+                \.id))
         return ids.sorted().map { status(of: $0) }
     }
 
     private func status(of node: NodeID) -> MemberStatus {
-        let seen = ground.gossip.member(node)
-        let member = ground.topology?.member(node)
-        let isSelf = node == ground.id
+        let seen = context.gossip.member(node)
+        let member = context.topology?.member(node)
+        let isSelf = node == context.id
         var status = MemberStatus(
             id: node, name: seen?.name ?? member?.name ?? "",
-            address: seen?.address ?? member?.address ?? ground.configuration.address,
+            address: seen?.address ?? member?.address ?? context.configuration.address,
             respPort: seen?.metadata.respPort ?? member?.respPort ?? 0,
             httpPort: seen?.metadata.httpPort ?? member?.httpPort ?? 0,
             zone: seen?.metadata.zone ?? member?.zone ?? "",
             liveness: isSelf ? .alive : seen?.liveness ?? .dead,
             incarnation: seen?.incarnation ?? 0,
-            bootEpoch: isSelf ? ground.bootEpoch : seen?.bootEpoch ?? member?.bootEpoch ?? 0,
-            partitions: ground.topology?.partitions(ownedBy: node).count ?? 0,
-            recovering: isSelf ? ground.unsynced : Int(seen?.metadata.recovering ?? 0))
+            bootEpoch: isSelf ? context.bootEpoch : seen?.bootEpoch ?? member?.bootEpoch ?? 0,
+            partitions: context.topology?.partitions(ownedBy: node).count ?? 0,
+            recovering: isSelf ? replica.unsynced : Int(seen?.metadata.recovering ?? 0))
         status.accusers = seen?.accusers ?? 0
         status.roundTrip = seen?.roundTrip
-        status.callTime = ground.peers[node]?.route.latency
-        status.isAvoided = ground.peers[node]?.route.isOpen ?? false
-        status.clockOffset = isSelf ? ground.time.error : ground.time.error(of: node)
+        status.callTime = context.peers[node]?.route.latency
+        status.isAvoided = context.peers[node]?.route.isOpen ?? false
+        status.clockOffset = isSelf ? context.time.error : context.time.error(of: node)
         if let seen, seen.metadataVersion > 0 { status.protocols = seen.metadata.protocols }
         return status
     }
 
     func explanation(of key: Key) -> Response {
-        guard let topology = ground.topology else { return .failure(notReady) }
+        guard let topology = context.topology else { return .failure(notReady) }
         guard !key.bytes.isEmpty, key.bytes.count <= Key.longest else {
-            return .failure(Ground.badKey(key.bytes.count))
+            return .failure(NodeContext.badKey(key.bytes.count))
         }
         let slot = Slot(of: key)
         let owners = topology.owners(of: slot.partition)
@@ -51,25 +52,25 @@ extension Node {
     }
 
     private func route(to owners: [NodeID]) -> String {
-        let read = ground.configuration.readConsistency
-        let write = ground.configuration.writeConsistency
+        let read = context.configuration.readConsistency
+        let write = context.configuration.writeConsistency
         let first =
-            owners.contains(ground.id) ? "this node owns it and answers" : "this node forwards"
-        let live = owners.filter { ground.isReachable($0) }.count
+            owners.contains(context.id) ? "this node owns it and answers" : "this node forwards"
+        let live = owners.filter { context.isReachable($0) }.count
         return "\(first); of \(owners.count) owners \(live) can be reached; a read at"
             + " \(read.rawValue) waits for \(read.needed(of: owners.count)), a write at"
             + " \(write.rawValue) goes to all and waits for \(write.needed(of: owners.count))"
     }
 
     mutating func repaired(_ request: RepairRequest) -> Response {
-        guard ground.topology != nil else { return .failure(notReady) }
-        if let failure = repair.start(request, &ground) { return .failure(failure) }
+        guard context.topology != nil else { return .failure(notReady) }
+        if let failure = repair.start(request, &context) { return .failure(failure) }
         return .repair(repairReport(of: request.partition))
     }
 
     /// - Parameter partition: nil for all that this node shares with others.
     func repairReport(of partition: Partition?) -> RepairReport {
-        var report = repair.report(of: partition, ground)
+        var report = repair.report(of: partition, context, replica)
         report.hints = hints.count
         return report
     }
@@ -77,22 +78,22 @@ extension Node {
     /// What an operator wants to know first.
     package var condition: NodeCondition {
         var condition = NodeCondition()
-        let behind = ground.missed.count
+        let behind = replica.partitions.behindCount
         condition.complaint =
             unreadiness.map { "not ready: \($0)" } ?? complaint ?? gap
             ?? (behind > 0 ? "catching up: it may lack writes of \(behind) partitions" : nil)
-        condition.keys = ground.store.liveKeys
-        condition.memory = ground.store.usedBytes
-        condition.room = ground.store.room
-        condition.evicts = ground.limits.eviction != .noeviction
+        condition.keys = replica.store.liveKeys
+        condition.memory = replica.store.usedBytes
+        condition.room = replica.store.room
+        condition.evicts = context.limits.eviction != .noeviction
         return condition
     }
 
     /// Members that the others hear, and with which this node has exchanged nothing for a while.
     private var gap: String? {
-        let (now, span) = (ground.now.instant, Duration.seconds(5))
-        let lost = ground.peers.all.filter { peer in
-            guard peer.liveness == .alive, ground.topology?.member(peer.id) != nil else {
+        let (now, span) = (context.now.instant, Duration.seconds(5))
+        let lost = context.peers.all.filter { peer in
+            guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {
                 return false
             }
             return peer.isLinked
@@ -110,12 +111,12 @@ extension Node {
 
     /// Why the node is not ready to serve; nil when it is.
     package var unreadiness: String? {
-        if ground.topology == nil { return notReady.message }
-        if !ground.time.isKnown, !ground.isSoleOwner {
+        if context.topology == nil { return notReady.message }
+        if !context.time.isKnown, !context.isSoleOwner {
             return "asking the other members for the time"
         }
-        if ground.unsynced > 0 {
-            return "recovering \(ground.unsynced) partitions from their other owners"
+        if replica.unsynced > 0 {
+            return "recovering \(replica.unsynced) partitions from their other owners"
         }
         return isolation
     }
@@ -123,7 +124,8 @@ extension Node {
     /// Most of those that share partitions with this node, itself included, must be there: fewer
     /// answer no quorum.
     private var isolation: String? {
-        guard let topology = ground.topology, let position = topology.position(of: ground.id) else {
+        guard let topology = context.topology, let position = topology.position(of: context.id)
+        else {
             return nil
         }
         var owners = Set<UInt16>()
@@ -136,8 +138,8 @@ extension Node {
             }
         }
         var missing: [String] = []
-        for owner in owners.sorted() where !ground.isReachable(topology.members[Int(owner)].id) {
-            missing.append(ground.name(of: topology.members[Int(owner)].id))
+        for owner in owners.sorted() where !context.isReachable(topology.members[Int(owner)].id) {
+            missing.append(context.name(of: topology.members[Int(owner)].id))
         }
         let reached = owners.count - missing.count
         guard reached * 2 <= owners.count else { return nil }

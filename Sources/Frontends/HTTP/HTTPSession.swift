@@ -36,11 +36,11 @@ package struct HTTPSession {
                 hasContinued = sendContinue
                 return
             case .invalid(let error):
-                node.ground.metrics.httpRequests += 1
+                node.context.metrics.httpRequests += 1
                 HTTPProblem(error).append(to: &output, keepsAlive: false)
                 isOver = true
             case .request(let request):
-                node.ground.metrics.httpRequests += 1
+                node.context.metrics.httpRequests += 1
                 hasContinued = false
                 let body = UnsafeRawBufferPointer(rebasing: input.readable[request.body])
                 answer(request, body, &node, &output)

@@ -20,8 +20,8 @@ package struct LinkSession {
     /// The first frame, once the connection stands.
     package func greet(node: borrowing Node, output: inout IOBuffer) {
         let header = FrameHeader(
-            kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.ground.topology?.epoch ?? 0)
-        output.appendFrame(header, body: node.ground.hello().encoded())
+            kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.context.topology?.epoch ?? 0)
+        output.appendFrame(header, body: node.context.hello().encoded())
     }
 
     package mutating func receive(_ input: inout IOBuffer, node: inout Node) {
@@ -31,7 +31,7 @@ package struct LinkSession {
         case .welcome: welcome(body, node: &node)
         case .refused:
             if let refused = try? Refused(decoding: body) {
-                node.ground.refused(by: peer, refused.failure)
+                node.context.refused(by: peer, refused.failure)
             }
             state = .over
         default: state = .over

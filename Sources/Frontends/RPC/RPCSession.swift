@@ -71,7 +71,7 @@ package struct RPCSession {
                 state = .over
                 return
             case .frame(let header, let body, let length):
-                if waits, node.ground.store.hasColdValues, answered == 0, mayWait(for: header),
+                if waits, node.replica.store.hasColdValues, answered == 0, mayWait(for: header),
                     mustWait(input.readable, node)
                 {
                     return
@@ -100,7 +100,7 @@ package struct RPCSession {
         var keys: [RecordStore.Prefetch] = []
         var rest = UnsafeRawBufferPointer(input)
         func want(_ key: UnsafeRawBufferPointer) {
-            let hash = node.ground.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            let hash = node.replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
             keys.append(RecordStore.Prefetch(hash, for: .value))
         }
         while max(looked, keys.count) < Self.mostAhead,
@@ -118,7 +118,7 @@ package struct RPCSession {
             }
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
-        let isWaiting = wait.begin(node.ground.store.absentValues(of: keys))
+        let isWaiting = wait.begin(node.replica.store.absentValues(of: keys))
         // The first of them is done now.
         if !isWaiting { looked -= 1 }
         return isWaiting
@@ -159,8 +159,7 @@ package struct RPCSession {
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
         output: inout IOBuffer
     ) {
-        let clients = node.directClients
-        switch clients.answer(header, body, after: answered, output: &output, &node.ground) {
+        switch node.answerAsOwner(header, body, after: answered, output: &output) {
         case .done: answered = 0
         case .paused(let count): answered = count
         case .invalid:
@@ -171,9 +170,9 @@ package struct RPCSession {
 
     /// What an owner has promised a later life of a peer, it must not undo for an earlier one (R5).
     private mutating func isPresent(_ peer: NodeID, _ node: borrowing Node) -> Bool {
-        guard life.seen != node.ground.peers.lives else { return true }
-        life.seen = node.ground.peers.lives
-        return node.ground.peers.isPresent(life.bootEpoch, of: peer)
+        guard life.seen != node.context.peers.lives else { return true }
+        life.seen = node.context.peers.lives
+        return node.context.peers.isPresent(life.bootEpoch, of: peer)
     }
 
     private mutating func inflate(
@@ -207,14 +206,14 @@ package struct RPCSession {
             state = .over
             return
         }
-        switch node.ground.greet(hello, from: address) {
+        switch node.greet(hello, from: address) {
         case .success(let welcome):
             let reply = FrameHeader(
                 kind: FrameKind.welcome.rawValue, requestID: header.requestID,
                 epoch: welcome.epoch)
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
-            life = (hello.bootEpoch, node.ground.peers.lives)
+            life = (hello.bootEpoch, node.context.peers.lives)
         case .failure(let error):
             let reply = FrameHeader(
                 kind: FrameKind.refused.rawValue, requestID: header.requestID)
@@ -242,7 +241,7 @@ package struct RPCSession {
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
         // The write that this one repeats may lie at an owner, under a stamp that must be beaten.
-        guard node.ground.observe(header.clock) || !request.isWrite else {
+        guard node.context.observe(header.clock) || !request.isWrite else {
             let failure = Failure(
                 .badRequest,
                 "the client's clock is more than \(VersionClock.tolerance) ahead of this node's; "
@@ -266,8 +265,8 @@ package struct RPCSession {
         if !values.isEmpty { valueBytes -= values.removeValue(forKey: number) ?? 0 }
         let header = FrameHeader(
             kind: FrameKind.response.rawValue, requestID: number,
-            epoch: node.ground.topology?.epoch ?? 0,
-            clock: node.ground.clockForClients.rawValue)
+            epoch: node.context.topology?.epoch ?? 0,
+            clock: node.context.clockForClients.rawValue)
         output.appendFrame(header, body: response.encoded())
     }
 }
@@ -275,8 +274,9 @@ package struct RPCSession {
 extension Node {
     /// Somebody sent what is no frame; the connection ends.
     package mutating func note(invalidFrame reason: String, from address: String) {
-        ground.metrics.invalidFrames += 1
-        ground.log(.warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
+        context.metrics.invalidFrames += 1
+        context.log(
+            .warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
     }
 }
 

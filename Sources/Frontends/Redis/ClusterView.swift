@@ -20,17 +20,17 @@ struct ClusterView {
     let ranges: [Range]
 
     init(_ node: borrowing Node) {
-        let members = node.ground.topology?.members ?? []
+        let members = node.context.topology?.members ?? []
         var faces: [(address: Address, respPort: UInt16, standing: Serving)] = []
         for member in members {
-            let (address, respPort) = node.ground.face(of: member)
-            faces.append((address, respPort, node.ground.standing(of: member.id)))
+            let (address, respPort) = node.context.face(of: member)
+            faces.append((address, respPort, node.context.standing(of: member.id, node.replica)))
         }
         var ranges: [Range] = []
         var first = Slot(number: 0)
         var master: Int?
         for partition in Partition.all where !members.isEmpty {
-            let next = node.ground.topology?.ownerIndexes(of: partition).map { Int($0) }
+            let next = node.context.topology?.ownerIndexes(of: partition).map { Int($0) }
                 .filter { faces[$0].standing != .away }
                 .min { faces[$0].standing < faces[$1].standing }
             let start = partition.number * Partition.slots

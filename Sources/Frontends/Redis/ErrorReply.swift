@@ -8,7 +8,7 @@ enum ErrorReply {
         "WRONGTYPE Operation against a key holding the wrong kind of value"
 
     static func noRoom(_ node: borrowing Node) -> String {
-        node.ground.store.keeper?.refuses == true
+        node.replica.store.keeper?.refuses == true
             ? "OOM the disk of this node has no room for this value; nothing was written"
             : "OOM command not allowed when used memory > 'max-memory'; nothing was written"
     }

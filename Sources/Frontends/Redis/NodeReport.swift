@@ -37,10 +37,11 @@ enum NodeReport {
         return lines([
             "redis_version": ServerIdentity.redisVersion, "server_name": "grepvine",
             "grepvine_version": ServerIdentity.version,
-            "redis_mode": node.ground.configuration.respMode == .cluster ? "cluster" : "standalone",
+            "redis_mode": node.context.configuration.respMode == .cluster
+                ? "cluster" : "standalone",
             "arch_bits": String(Int.bitWidth),
-            "process_id": String(node.ground.metrics.process.id), "run_id": node.id.redisID,
-            "tcp_port": String(node.ground.configuration.respPort),
+            "process_id": String(node.context.metrics.process.id), "run_id": node.id.redisID,
+            "tcp_port": String(node.context.configuration.respPort),
             "server_time_usec": String(node.now.wall.milliseconds * 1000),
             "uptime_in_seconds": String(uptime), "uptime_in_days": String(uptime / 86_400),
             "config_file": "",
@@ -50,28 +51,28 @@ enum NodeReport {
     private static func clients(_ node: borrowing Node) -> String {
         lines([
             "connected_clients": String(
-                node.ground.metrics.openConnections - node.ground.metrics.peerConnections),
-            "maxclients": String(node.ground.metrics.process.clientLimit),
+                node.context.metrics.openConnections - node.context.metrics.peerConnections),
+            "maxclients": String(node.context.metrics.process.clientLimit),
             "blocked_clients": String(node.waitingClients),
         ])
     }
 
     private static func memory(_ node: borrowing Node) -> String {
-        let store = node.ground.store.statistics
+        let store = node.replica.store.statistics
         return lines([
             "used_memory": String(store.allocatedBytes),
             "used_memory_human": human(store.allocatedBytes),
-            "used_memory_rss": String(node.ground.metrics.residentBytes),
-            "used_memory_peak": String(node.ground.metrics.process.mostMemory),
-            "used_memory_peak_human": human(node.ground.metrics.process.mostMemory),
+            "used_memory_rss": String(node.context.metrics.residentBytes),
+            "used_memory_peak": String(node.context.metrics.process.mostMemory),
+            "used_memory_peak_human": human(node.context.metrics.process.mostMemory),
             "used_memory_dataset": String(store.liveBytes),
             "used_memory_dead": String(store.deadBytes),
             "used_memory_index": String(store.indexBytes), "used_memory_lua": "0",
-            "maxmemory": String(node.ground.configuration.limits.memory ?? 0),
-            "maxmemory_human": human(node.ground.configuration.limits.memory ?? 0),
-            "maxmemory_policy": node.ground.configuration.limits.eviction.rawValue,
+            "maxmemory": String(node.context.configuration.limits.memory ?? 0),
+            "maxmemory_human": human(node.context.configuration.limits.memory ?? 0),
+            "maxmemory_policy": node.context.configuration.limits.eviction.rawValue,
             "mem_fragmentation_ratio": ratio(
-                node.ground.metrics.residentBytes, store.allocatedBytes),
+                node.context.metrics.residentBytes, store.allocatedBytes),
             "mem_segments": String(store.segments),
         ])
     }
@@ -113,8 +114,8 @@ enum NodeReport {
 
     /// What INFO counts since the node has started, or since CONFIG RESETSTAT.
     static func counts(_ node: borrowing Node) -> [String: UInt64] {
-        let metrics = node.ground.metrics
-        let store = node.ground.store.statistics
+        let metrics = node.context.metrics
+        let store = node.replica.store.statistics
         return [
             "connections": metrics.connections, "commands": metrics.requests,
             "input": metrics.process.bytesReceived, "output": metrics.process.bytesSent,
@@ -125,7 +126,7 @@ enum NodeReport {
     }
 
     private static func stats(_ node: borrowing Node, _ log: CommandLog) -> String {
-        let metrics = node.ground.metrics
+        let metrics = node.context.metrics
         let counts = counts(node)
         func count(_ name: String) -> String {
             String((counts[name] ?? 0) - (log.countsBefore[name] ?? 0))
@@ -153,7 +154,7 @@ enum NodeReport {
     }
 
     private static func processor(_ node: borrowing Node) -> String {
-        let process = node.ground.metrics.process
+        let process = node.context.metrics.process
         return lines([
             "used_cpu_sys": "\(process.systemSeconds)", "used_cpu_user": "\(process.userSeconds)",
             "used_cpu_sys_children": "0.0", "used_cpu_user_children": "0.0",
@@ -173,12 +174,12 @@ enum NodeReport {
     }
 
     private static func cluster(_ node: borrowing Node) -> String {
-        "cluster_enabled:\(node.ground.configuration.respMode == .cluster ? 1 : 0)\r\n"
+        "cluster_enabled:\(node.context.configuration.respMode == .cluster ? 1 : 0)\r\n"
     }
 
     private static func keyspace(_ node: borrowing Node) -> String {
-        let store = node.ground.store.statistics
-        var databases = node.ground.store.databases
+        let store = node.replica.store.statistics
+        var databases = node.replica.store.databases
         databases[0] = databases.values.reduce(
             into: DatabaseSize(keys: store.liveKeys, expiring: store.expiringKeys)
         ) {
@@ -191,16 +192,16 @@ enum NodeReport {
 
     private static func grepvine(_ node: borrowing Node) -> String {
         lines([
-            "node_id": "\(node.id)", "node_name": node.ground.configuration.name,
-            "cluster_name": node.ground.configuration.cluster,
-            "epoch": String(node.ground.topology?.epoch ?? 0),
-            "members": String(node.ground.topology?.members.count ?? 0),
-            "protocol": String(node.ground.gossip.commonProtocol ?? 0),
-            "read_consistency": node.ground.configuration.readConsistency.rawValue,
-            "write_consistency": node.ground.configuration.writeConsistency.rawValue,
-            "recovering_partitions": String(node.ground.unsynced),
-            "tombstones": String(node.ground.store.statistics.tombstones),
-            "overloaded": String(node.ground.metrics.overloaded),
+            "node_id": "\(node.id)", "node_name": node.context.configuration.name,
+            "cluster_name": node.context.configuration.cluster,
+            "epoch": String(node.context.topology?.epoch ?? 0),
+            "members": String(node.context.topology?.members.count ?? 0),
+            "protocol": String(node.context.gossip.commonProtocol ?? 0),
+            "read_consistency": node.context.configuration.readConsistency.rawValue,
+            "write_consistency": node.context.configuration.writeConsistency.rawValue,
+            "recovering_partitions": String(node.replica.unsynced),
+            "tombstones": String(node.replica.store.statistics.tombstones),
+            "overloaded": String(node.context.metrics.overloaded),
         ])
     }
 
@@ -209,7 +210,7 @@ enum NodeReport {
         let view = ClusterView(node)
         let masters = Set(view.ranges.compactMap(\.master)).count
         let served = Partition.all.count { node.isServed($0) } * Int(Partition.slots)
-        let epoch = node.ground.topology?.epoch ?? 0
+        let epoch = node.context.topology?.epoch ?? 0
         return lines([
             "cluster_enabled": "1", "cluster_state": served == Slot.count ? "ok" : "fail",
             "cluster_slots_assigned": String(view.ranges.isEmpty ? 0 : Slot.count),
@@ -222,7 +223,7 @@ enum NodeReport {
 
     /// One line for each member, with the slots that it is the master of.
     static func clusterNodes(_ node: borrowing Node) -> String {
-        guard let topology = node.ground.topology else { return "" }
+        guard let topology = node.context.topology else { return "" }
         let view = ClusterView(node)
         return topology.members.enumerated().map { index, member in
             let (address, respPort, standing) = view.faces[index]
@@ -242,10 +243,10 @@ enum NodeReport {
 extension Node {
     /// Whether enough owners can be reached for reads and writes that do not name a level.
     func isServed(_ partition: Partition) -> Bool {
-        let owners = ground.topology?.owners(of: partition) ?? []
-        let present = owners.count { ground.isReachable($0) }
+        let owners = context.topology?.owners(of: partition) ?? []
+        let present = owners.count { context.isReachable($0) }
         return present > 0
-            && present >= ground.configuration.readConsistency.needed(of: owners.count)
-            && present >= ground.configuration.writeConsistency.needed(of: owners.count)
+            && present >= context.configuration.readConsistency.needed(of: owners.count)
+            && present >= context.configuration.writeConsistency.needed(of: owners.count)
     }
 }

@@ -62,7 +62,7 @@ extension RedisConnection {
     /// Answers a GET if this node's word is enough.
     private func get(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
         let key = decoder[parsed.command, 1]
-        switch node.ground.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
+        switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
         case .needsOthers: return false
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
@@ -91,7 +91,7 @@ extension RedisConnection {
     private func set(
         _ write: PlainSet, _ parsed: Parsed, node: inout Node, output: inout IOBuffer
     ) -> Bool {
-        switch node.ground.writeLocally(
+        switch node.writeLocally(
             decoder[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
             expiry: write.expiry, level: state.writeLevel)
         {

@@ -22,7 +22,7 @@ extension RedisConnection {
         else { return false }
         prepared = gather(input.readable, node)
         // Of a longer batch `gather` has begun to fetch everything by itself.
-        if batch.count == 1, node.ground.usesStoreAtOnce(readingAt: state.readLevel),
+        if batch.count == 1, node.usesStoreAtOnce(readingAt: state.readLevel),
             let hash = hashes.first
         {
             prefetches.append(hash)
@@ -83,8 +83,8 @@ extension RedisConnection {
                 if isInline, !batch.isEmpty { break gathering }
             }
         }
-        if batch.count > 1, node.ground.usesStoreAtOnce(readingAt: state.readLevel) {
-            hashes.withUnsafeBufferPointer { node.ground.store.prefetch($0) }
+        if batch.count > 1, node.usesStoreAtOnce(readingAt: state.readLevel) {
+            hashes.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
         }
         return gathered
     }
@@ -98,7 +98,8 @@ extension RedisConnection {
             let last = keys.last < 0 ? parsed.command.count + keys.last : keys.last
             for number in stride(from: keys.first, through: last, by: keys.step) where number > 1 {
                 let key = decoder[parsed.command, number]
-                let hash = node.ground.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+                let hash = node.replica.store.hash(
+                    of: key, partition: Slot(of: key.bytes).partition)
                 hashes.append(RecordStore.Prefetch(hash, for: .value))
             }
         }
@@ -124,7 +125,7 @@ extension RedisConnection {
         }
         let key = decoder[command, 1]
         let partition = Slot(of: key.bytes).partition
-        let hash = node.ground.store.hash(of: key, partition: partition)
+        let hash = node.replica.store.hash(of: key, partition: partition)
         let replaces = name == Self.set || name == Self.setex
         hashes.append(RecordStore.Prefetch(hash, for: replaces ? .write : .value))
         return Parsed(command: command, end: end, name: name, partition: partition, hash: hash)

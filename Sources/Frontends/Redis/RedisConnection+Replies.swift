@@ -200,7 +200,7 @@ extension RedisConnection {
 
     /// Half of a reply has left, so its end is the only way to say that there is no other half.
     private func breakOff(_ failure: Failure, node: inout Node) {
-        node.ground.warn(
+        node.context.warn(
             "reply-broken-off", ["address": .text(address), "reason": .text(failure.message)])
         asking = nil
         isOver = true

@@ -135,10 +135,11 @@ extension RedisConnection {
             collections[request.number] = KeyCollection(walk.filter)
         }
         if case .keyCount = walk.form, !walk.isOfAll {
-            return node.keyQueries.count(request, &node.ground)
+            return node.keyQueries.count(request, &node.context, node.replica)
         }
         node.keyQueries.scan(
-            from: walk.cursor, limit: walk.limit, kind: walk.filter.kind, request, &node.ground)
+            from: walk.cursor, limit: walk.limit, kind: walk.filter.kind, request, &node.context,
+            node.replica)
     }
 
     /// True when the page belongs to a KEYS that goes on.
@@ -155,7 +156,7 @@ extension RedisConnection {
             }
             page.keys = collection.keys
             if collection.needsOne, !page.keys.isEmpty {
-                let place = node.keyQueries.anyNumber(&node.ground) % UInt64(page.keys.count)
+                let place = node.keyQueries.anyNumber(&node.context) % UInt64(page.keys.count)
                 page.keys = [page.keys[Int(place)]]
             }
             page.count = collection.isFull ? KeysPage.refusal.count : UInt64(page.keys.count)
@@ -164,7 +165,7 @@ extension RedisConnection {
         collections[number] = collection
         node.keyQueries.scan(
             from: page.cursor, limit: KeyWalk.keysPerPage, RequestID(session: id, number: number),
-            &node.ground)
+            &node.context, node.replica)
         return true
     }
 
@@ -176,7 +177,7 @@ extension RedisConnection {
                 pattern: pattern, database: isOfAll ? nil : state.database, isForScript: true))
         node.keyQueries.scan(
             from: 0, limit: KeyWalk.keysPerPage, RequestID(session: id, number: number),
-            &node.ground)
+            &node.context, node.replica)
     }
 
     /// A script that turns out to touch more than its one key goes on as a program.
@@ -224,10 +225,10 @@ extension RedisConnection {
         let hasRoom = grep.add(
             batch.hits, room: Self.mostGrepBytes - grepBytes, isAlone: grepBytes == before)
         grepBytes += grep.size - before
-        if grep.isCut, !wasCut { node.ground.metrics.grep.repliesCut += 1 }
+        if grep.isCut, !wasCut { node.context.metrics.grep.repliesCut += 1 }
         if let summary = batch.summary {
             grep.end(summary, now: node.now.instant) {
-                node.greps.cursor(at: $0, of: grep.query, node.ground)
+                node.greps.cursor(at: $0, of: grep.query, node.context)
             }
             _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
             return flush(&output, node: &node)

@@ -128,7 +128,7 @@ package final class RedisConnection {
             if ahead == nil, !passOver(&input, &output) { return }
             let gathered = ahead ?? gather(input.readable, node)
             ahead = nil
-            if node.ground.store.hasColdValues, waitsForValues(input.readable.first, node) {
+            if node.replica.store.hasColdValues, waitsForValues(input.readable.first, node) {
                 return
             }
             var done = 0
@@ -163,7 +163,7 @@ package final class RedisConnection {
             if let refusal = gathered.refusal { refuse(refusal, node, &output) }
             if let error = gathered.error { end(error, &output) }
             if gathered.isHTTP {
-                node.ground.warn("http-to-redis-port", ["address": .text(address)])
+                node.context.warn("http-to-redis-port", ["address": .text(address)])
                 isOver = true
             }
             if gathered.isAll { return }
@@ -185,7 +185,7 @@ package final class RedisConnection {
     /// an inline command.
     private func waitsForValues(_ first: UInt8?, _ node: borrowing Node) -> Bool {
         guard first == UInt8(ascii: "*"), wait.isWorthALook(),
-            wait.begin(node.ground.store.absentValues(of: hashes + furtherHashes(node)))
+            wait.begin(node.replica.store.absentValues(of: hashes + furtherHashes(node)))
         else { return false }
         batch.removeAll(keepingCapacity: true)
         decoder.restart()
@@ -208,7 +208,7 @@ package final class RedisConnection {
     ) {
         let text =
             switch refusal {
-            case .argument(let count): ErrorReply.text(for: node.ground.tooLarge(count))
+            case .argument(let count): ErrorReply.text(for: node.context.tooLarge(count))
             case .command(let limit):
                 "ERR command is longer than the limit of \(limit) bytes; nothing was done"
             }
@@ -308,7 +308,7 @@ package final class RedisConnection {
     /// Tells those who watch (MONITOR).
     private func show(_ arguments: RESPArguments, to node: inout Node) {
         let (text, clients) = log.line(arguments, from: self, now: node.now.wall)
-        for client in clients { node.ground.effects.append(.line(text, to: client)) }
+        for client in clients { node.context.effects.append(.line(text, to: client)) }
     }
 
     private func unknown(_ command: RESPCommand) -> String {

@@ -57,7 +57,7 @@ extension Simulator {
         if topology.digest != machines[0].process?.node.topology?.digest {
             return "has another topology than n0"
         }
-        if node.ground.unsynced > 0 { return "is recovering \(node.ground.unsynced) partitions" }
+        if node.replica.unsynced > 0 { return "is recovering \(node.replica.unsynced) partitions" }
         for status in node.members() where status.liveness != .alive {
             return "takes \(status.name) for \(status.liveness.rawValue)"
         }

@@ -53,7 +53,7 @@ final class Machine {
     /// Up with everything that it ever acknowledged.
     var isWhole: Bool {
         guard let process else { return false }
-        return process.node.topology != nil && process.node.ground.unsynced == 0
+        return process.node.topology != nil && process.node.replica.unsynced == 0
     }
 }
 

@@ -43,8 +43,8 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
 
     /// As the server's runtime does it before anything leaves.
     func write(_ node: inout Node) {
-        guard node.ground.hasUnkept else { return }
-        node.ground.keepAll { serial, offset, bytes in
+        guard node.hasUnkept else { return }
+        node.keepAll { serial, offset, bytes in
             precondition(files[serial]?.bytes.count == offset, "a gap in file \(serial)")
             files[serial]?.bytes += bytes
         }
@@ -65,7 +65,7 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
     func keepMarks(of node: inout Node, leavesFiles: Bool, now: Moment) {
         write(&node)
         sync()
-        var (taken, freed) = node.ground.takeMarks()
+        var (taken, freed) = node.takeMarks()
         taken.wasSynced = isSynced
         taken.machineStart = start
         marks = taken

@@ -12,7 +12,7 @@ extension Simulator {
             if machine.configuration.plantedBug != .unwrittenAnswers {
                 records.write(&process.node)
             }
-            if process.node.ground.needsMarks { keepMarks(of: machine, leavesFiles: false) }
+            if process.node.needsMarks { keepMarks(of: machine, leavesFiles: false) }
             // Now and then, as the server's runtime does it, and sometimes just before its end.
             switch Int.random(in: 0..<100, using: &dice) {
             case 0: keepMarks(of: machine, leavesFiles: Bool.random(using: &dice))

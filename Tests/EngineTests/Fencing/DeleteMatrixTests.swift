@@ -13,12 +13,14 @@ private final class Owner {
 
     init(_ record: Record?, at mark: FenceMark, vouching: Bool = false) {
         if let record { _ = write(record) }
-        if vouching { test.node.ground.fenceTable.vouch(partition, upTo: mark.fence) }
-        test.node.ground.fenceTable.begin(partition, above: mark.stable)
-        test.node.ground.fenceTable.raise(partition, to: mark.fence)
+        var horizons = test.node.replica.fenceTable
+        if vouching { horizons.vouch(partition, upTo: mark.fence) }
+        horizons.begin(partition, above: mark.stable)
+        horizons.raise(partition, to: mark.fence)
+        test.node.replica.restoreHorizon(horizons.entry(of: partition))
     }
 
-    var mark: FenceMark { test.node.ground.fenceTable[partition] }
+    var mark: FenceMark { test.node.replica.fenceTable[partition] }
 
     var digest: PartitionDigest { test.node.store.digest(of: partition) }
 
@@ -32,20 +34,24 @@ private final class Owner {
 
     /// A write as another coordinator sends it, however late.
     func write(_ record: Record) -> WriteCoordinator.Reply {
-        test.node.ground.merge(record.encoded(), expected: nil)
+        test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
     }
 
     /// A copy of another owner.
     func take(_ record: Record, from mark: FenceMark) -> MergedCopies? {
-        record.encoded().withUnsafeBytes {
-            test.node.ground.mergeCopies(
-                $0, from: MarkList(partition, mark), accepts: { _ in true })
+        record.encoded().withUnsafeBytes { bytes in
+            test.node.withReplica {
+                $0.mergeCopies(
+                    bytes, from: MarkList(partition, mark), accepts: { _ in true }, &$1)
+            }
         }
     }
 
-    func learn(_ mark: FenceMark) { _ = test.node.ground.learn(mark, of: partition) }
+    func learn(_ mark: FenceMark) {
+        _ = test.node.withReplica { $0.learn(mark, of: partition, &$1) }
+    }
 
-    func purge() { _ = test.node.ground.store.purge(partition, behind: mark.stable) }
+    func purge() { test.node.replica.purgeWithoutAgreement(partition, behind: mark.stable) }
 
     func answer() throws -> String? { try TestFace(test).value("GET k").text }
 }

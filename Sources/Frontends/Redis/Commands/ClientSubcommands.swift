@@ -168,7 +168,7 @@ enum ClientSubcommands {
     /// Only the runtime knows the other connections.
     private static func list(_ client: ClientHandle, _ filter: ClientFilter, _ node: inout Node) {
         let number = client.reserveReply(.clients)
-        node.ground.effects.append(.clients(filter, number))
+        node.context.effects.append(.clients(filter, number))
     }
 
     /// `CLIENT KILL ADDRESS`, which answers OK, or filters, which answer how many there were.
@@ -184,7 +184,7 @@ enum ClientSubcommands {
                 filter = try ClientFilter(killing: arguments, by: client.id)
             }
             let number = client.reserveReply(arguments.count == 3 ? .killed : .operation)
-            node.ground.effects.append(.disconnect(filter, number))
+            node.context.effects.append(.disconnect(filter, number))
         } catch {
             client.respond(&output) { $0.appendError(error.text) }
         }

@@ -38,8 +38,8 @@ enum ClusterCommands {
     static func redirection(
         _ spec: RESPCommandSpec, _ arguments: RESPArguments, _ node: borrowing Node
     ) -> String? {
-        guard node.ground.configuration.respMode == .cluster, spec.keys.first > 0,
-            let topology = node.ground.topology
+        guard node.context.configuration.respMode == .cluster, spec.keys.first > 0,
+            let topology = node.context.topology
         else { return nil }
         let slots = spec.keys.fixed(in: arguments.count).map { Slot(of: arguments[$0].bytes) }
         guard let slot = slots.first else { return nil }
@@ -48,9 +48,11 @@ enum ClusterCommands {
         }
         // When no owner can be reached, this node says so itself.
         guard !topology.isOwner(node.id, of: slot.partition),
-            let owner = node.ground.master(of: slot.partition).flatMap({ topology.member($0) })
+            let owner = node.context.master(of: slot.partition, node.replica).flatMap({
+                topology.member($0)
+            })
         else { return nil }
-        let face = node.ground.face(of: owner)
+        let face = node.context.face(of: owner)
         return "MOVED \(slot.number) \(face.address.host):\(face.respPort)"
     }
 
@@ -87,11 +89,11 @@ enum ClusterCommands {
             client.respond(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("SLOTS", 2):
             let view = ClusterView(node)
-            let members = node.ground.topology?.members ?? []
+            let members = node.context.topology?.members ?? []
             client.respond(&output) { append(client, slotsOf: view, members, &$0) }
         case ("SHARDS", 2):
             let view = ClusterView(node)
-            let members = node.ground.topology?.members ?? []
+            let members = node.context.topology?.members ?? []
             client.respond(&output) { append(client, shardsOf: view, members, &$0) }
         case ("REPLICAS", 3), ("SLAVES", 3): client.respond(&output) { $0.appendArrayHeader(0) }
         case ("HELP", 2):
@@ -121,7 +123,7 @@ enum ClusterCommands {
         var keys: [[UInt8]] = []
         guard limit > 0 else { return keys }
         let now = node.now.wall
-        _ = node.ground.store.scan(in: slot.partition) { record in
+        _ = node.replica.store.scan(in: slot.partition) { record in
             guard record.isLive(at: now), !record.contentType.isHidden,
                 Slot(of: record.key.bytes) == slot, keys.count < limit
             else { return keys.count < limit }
@@ -194,6 +196,6 @@ extension NodeID {
 extension Node {
     /// Redis clients are told to go to an owner of the partition.
     func redirects(_ partition: Partition) -> Bool {
-        ground.configuration.respMode == .cluster && !ground.isOwner(of: partition)
+        context.configuration.respMode == .cluster && !context.isOwner(of: partition)
     }
 }

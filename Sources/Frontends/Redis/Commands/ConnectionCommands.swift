@@ -131,7 +131,7 @@ enum ConnectionCommands {
             }
         }
         (client.state.version, client.state.name) = (chosen, name)
-        let isCluster = node.ground.configuration.respMode == .cluster
+        let isCluster = node.context.configuration.respMode == .cluster
         client.respond(&output) { greet(client, isCluster: isCluster, &$0) }
     }
 
@@ -175,8 +175,8 @@ enum ConnectionCommands {
         output: inout IOBuffer
     ) {
         if arguments.count == 1 {
-            let read = client.state.readLevel ?? node.ground.configuration.readConsistency
-            let write = client.state.writeLevel ?? node.ground.configuration.writeConsistency
+            let read = client.state.readLevel ?? node.context.configuration.readConsistency
+            let write = client.state.writeLevel ?? node.context.configuration.writeConsistency
             return client.respond(&output) {
                 $0.appendMapHeader(2, client.state.version)
                 $0.appendBulk("read")

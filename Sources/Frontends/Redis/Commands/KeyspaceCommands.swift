@@ -56,7 +56,7 @@ enum KeyspaceCommands {
     ) {
         var walk = KeyWalk(form: .anyKey, filter: KeyFilter(database: client.state.database))
         if node.store.liveKeys > 1000 {
-            walk.cursor = node.keyQueries.anyCursor(&node.ground)
+            walk.cursor = node.keyQueries.anyCursor(&node.context, node.replica)
             walk.limit = 16
         } else {
             walk.isOfAll = true

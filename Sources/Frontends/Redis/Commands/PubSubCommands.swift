@@ -53,7 +53,7 @@ enum PubSubCommands {
             else {
                 return client.respond(&output) { $0.appendError("ERR too many subscriptions") }
             }
-            node.publishing.subscribe(client.id, to: kind, Array(name), &node.ground)
+            node.subscribe(client.id, to: kind, Array(name))
             client.state.isListening = true
             confirm(client, kind, "subscribe", Array(name), node, &output)
         }
@@ -89,7 +89,7 @@ enum PubSubCommands {
         let number = client.reserveReply(.operation)
         let mark = toShard ? Subscriptions.shardMark : []
         node.publishing.publish(
-            Array(arguments[2]), to: mark + Array(arguments[1]), number, &node.ground)
+            Array(arguments[2]), to: mark + Array(arguments[1]), number, &node.context)
     }
 
     private static func confirm(
@@ -128,6 +128,6 @@ enum PubSubCommands {
             }
         }
         let number = client.reserveReply(.operation)
-        node.publishing.survey(question, number, &node.ground)
+        node.publishing.survey(question, number, &node.context)
     }
 }

@@ -71,8 +71,8 @@ enum ServerCommands {
     /// WAIT. An answered write has been taken by as many owners as its level asks for.
     private static func wait(_ client: ClientHandle, _ node: borrowing Node, output: inout IOBuffer)
     {
-        let owners = node.ground.topology?.owners(of: Partition(number: 0)).count ?? 1
-        let level = client.state.writeLevel ?? node.ground.configuration.writeConsistency
+        let owners = node.context.topology?.owners(of: Partition(number: 0)).count ?? 1
+        let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         client.respond(&output) { $0.appendInteger(max(0, level.needed(of: owners) - 1)) }
     }
 

@@ -79,8 +79,8 @@ enum StringCommands {
     private static func refusal(ofPairs arguments: RESPArguments, _ node: borrowing Node) -> String?
     {
         for place in stride(from: 1, to: arguments.count, by: 2) {
-            if let failure = node.ground.refusal(ofKey: arguments[place].count)
-                ?? node.ground.refusal(ofValue: arguments[place + 1].count)
+            if let failure = node.context.refusal(ofKey: arguments[place].count)
+                ?? node.context.refusal(ofValue: arguments[place + 1].count)
             {
                 return ErrorReply.text(for: failure)
             }

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineTransport
 
 /// The other nodes, as far as every part deals with them.
-extension Ground {
+extension NodeContext {
     package func isOwner(of partition: Partition) -> Bool { routes.isOwn(partition) }
 
     package func isReachable(_ node: NodeID) -> Bool { node == id || peers.isReachable(node) }
@@ -101,5 +101,10 @@ extension Ground {
         FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
             clock: (stamp ?? clock.latest).rawValue)
+    }
+
+    /// Older versions do not know `takesGaps`; they always answer with what they have.
+    func knowsGaps(_ peer: NodeID) -> Bool {
+        peers[peer].map { $0.protocolVersion >= ProtocolVersion.sendsValues } ?? true
     }
 }

@@ -4,7 +4,7 @@ import GrepvineStorage
 package import GrepvineTransport
 
 /// Who may talk to this node: peers and clients of its own cluster (P5).
-extension Ground {
+extension NodeContext {
     /// What this node says first when it connects to a peer.
     package func hello() -> Hello {
         Hello(
@@ -14,8 +14,8 @@ extension Ground {
     }
 
     /// What it answers to somebody who connects.
-    package mutating func greet(
-        _ hello: Hello, from address: String
+    mutating func greet(
+        _ hello: Hello, from address: String, isPersistent: Bool
     ) -> Result<Welcome, RefusedError> {
         if let refusal = refusal(of: hello) {
             metrics.handshakesRefused += 1
@@ -36,7 +36,7 @@ extension Ground {
             clusterID: topology?.clusterID, node: id, name: configuration.name,
             epoch: topology?.epoch ?? 0)
         welcome.keepsAllInMemory =
-            limits.memory == nil || limits.eviction == .noeviction && store.keeper == nil
+            limits.memory == nil || limits.eviction == .noeviction && !isPersistent
         return .success(welcome)
     }
 

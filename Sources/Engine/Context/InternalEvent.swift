@@ -51,7 +51,7 @@ struct ReadOrder {
     let deadline: Instant
 }
 
-extension Ground {
+extension NodeContext {
     /// An operation or a program needs to know what a majority of the owners stores.
     ///
     /// - Parameter ballot: they are to take nothing older than this afterwards (C2).

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-extension Ground {
+extension NodeContext {
     package mutating func log(
         _ level: LogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
     ) {
@@ -9,13 +9,13 @@ extension Ground {
 
     /// A warning that any client may cause as often as it likes: seen once in a while.
     package mutating func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
-        guard warnings.admit(name, now: now.instant) != nil else { return }
+        guard warnings.admits(name, now: now.instant) else { return }
         log(.warning, name, fields)
     }
 
     /// One line, and the next one says how many there would have been.
     mutating func warn(of trouble: Trouble, _ reason: String? = nil) {
-        guard let silenced = troubles.admit(trouble, now: now.instant) else { return }
+        guard let silenced = warnings.admit(trouble, now: now.instant) else { return }
         var event = LogEvent(.warning, trouble.name, ["peer": .text(name(of: trouble.peer))])
         if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }
         if silenced > 0 { event.fields.append(.init(name: "again", value: .count(silenced))) }

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// What follows for the ground from what gossip learns.
-extension Ground {
+/// Applies membership changes to the context.
+extension NodeContext {
     /// Another process runs under this node's id, and was there first (S1).
     mutating func giveWay(to address: Address) {
         let reason =
@@ -16,7 +16,7 @@ extension Ground {
     /// Peers remember a later start of this node than it does itself (S1).
     mutating func raiseBootEpoch(above known: UInt64) {
         bootEpoch = known + 1
-        clock.rename(origin: Ground.origin(id, bootEpoch))
+        clock.rename(origin: NodeContext.origin(id, bootEpoch))
         persist()
         log(
             .warning, "boot-epoch-raised", ["bootEpoch": .count(Int(clamping: bootEpoch))])

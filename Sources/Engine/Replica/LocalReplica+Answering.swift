@@ -4,32 +4,35 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// What this node answers as one of the owners of a key.
-extension Ground {
+extension LocalReplica {
     /// What this owner makes of a replica write, whoever coordinates it; nil for what is none.
     mutating func replicaWrite(
-        _ body: UnsafeRawBufferPointer, longestValue: Int
+        _ body: UnsafeRawBufferPointer, longestValue: Int, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply? {
         guard let (message, bytes) = WriteMessage.decode(body),
             let record = RecordView.validated(bytes, checkingCRC: false)
         else { return nil }
         guard record.valueLength <= longestValue else { return .refused(.tooLarge) }
-        guard clock.observe(record.version.clock, at: now.wall) else {
+        guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             return .refused(.clockSkew)
         }
-        if let refusal = keepAnswers(WriteMessage.answers(in: body), of: record) { return refusal }
+        if let refusal = keepAnswers(WriteMessage.answers(in: body), of: record, context) {
+            return refusal
+        }
         return merge(
-            record, store.hash(of: record), expected: message.expected, ballot: message.ballot)
+            record, store.hash(of: record), expected: message.expected, ballot: message.ballot,
+            &context)
     }
 
     /// The body of the answer to a replica read, whoever coordinates it, and what it says.
     mutating func replicaRead(
-        _ key: UnsafeRawBufferPointer, wantsValue: Bool
+        _ key: UnsafeRawBufferPointer, wantsValue: Bool, _ context: inout NodeContext
     ) -> (body: [UInt8], answer: ReadAnswer?) {
         let partition = Slot(of: key.bytes).partition
-        guard isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
+        guard context.isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
         let hash = store.hash(of: key, partition: partition)
-        let record = wantsValue ? load(key, hash) : store.read(key, hash)
-        let answer = answer(key, record, partition)
+        let record = wantsValue ? load(key, hash, &context) : store.read(key, hash)
+        let answer = answer(key, record, partition, context)
         guard wantsValue, let record, answer.isRecord else {
             return (ReadReplyMessage(answer).encoded(), answer)
         }
@@ -37,20 +40,23 @@ extension Ground {
     }
 
     /// What this owner knows of a key, without the value.
-    func answer(_ key: UnsafeRawBufferPointer, _ partition: Partition) -> ReadAnswer {
+    func answer(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ context: borrowing NodeContext
+    ) -> ReadAnswer {
         let record = store.read(key, store.hash(of: key, partition: partition))
-        return answer(key, record, partition)
+        return answer(key, record, partition, context)
     }
 
     func answer(
-        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition
+        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
+        _ context: borrowing NodeContext
     ) -> ReadAnswer {
-        let isRecovering = !isInSync(partition)
+        let isRecovering = !partitions.countsForQuorum(partition)
         // What all owners have settled since says more than an older eviction: it may have been a
         // newer value that they deleted.
         if record?.isTombstone ?? true, let limit = store.evictionLimit(of: key, partition),
             limit >= record?.clock ?? fenceTable[partition].stable,
-            configuration.plantedBug != .forgottenEvictions
+            context.configuration.plantedBug != .forgottenEvictions
         {
             return .evicted(upTo: limit, isRecovering: isRecovering)
         }
@@ -58,12 +64,13 @@ extension Ground {
             return .absent(settled: fenceTable[partition].stable, isRecovering: isRecovering)
         }
         // Who does not know the time cannot tell whether it has expired, and others must.
-        if record.kind == .value, record.expiry != nil, !isSoleOwner, !time.isKnown {
+        if record.kind == .value, record.expiry != nil, !context.isSoleOwner, !context.time.isKnown
+        {
             return .absent(isRecovering: true)
         }
         let state: ReadAnswer.State =
             record.kind == .tombstone
-            ? .tombstone : record.isExpired(at: now.wall) ? .expired : .value
+            ? .tombstone : record.isExpired(at: context.now.wall) ? .expired : .value
         return ReadAnswer(version: record.version, state: state, isRecovering: isRecovering)
     }
 
@@ -71,29 +78,27 @@ extension Ground {
     /// the owners' clocks decide together.
     @inline(__always)
     func ordinaryAnswer(
-        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition
+        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
+        _ context: borrowing NodeContext
     ) -> (version: Version, state: ReadAnswer.State)? {
         // Most reads find a live value, and are spared the making of a whole answer.
-        if let record, record.isLive(at: now.wall), time.isKnown, isInSync(partition) {
+        if let record, record.isLive(at: context.now.wall), context.time.isKnown,
+            partitions.countsForQuorum(partition)
+        {
             return (record.version, .value)
         }
-        let answer = answer(key, record, partition)
+        let answer = answer(key, record, partition, context)
         guard !answer.isRecovering, answer.state != .evicted, answer.state != .expired else {
             return nil
         }
         return (answer.version, answer.state)
     }
 
-    /// Whether answers of this node count towards read quorums of the partition (R5).
-    func isInSync(_ partition: Partition) -> Bool {
-        !keeping.waitsForTime && recoveryTracker?.isInSync(partition) ?? false
-    }
-
     /// What this node holds of a key, which may not be the newest; nil when that is nothing.
-    mutating func ownValue(of key: Key) -> StoredValue? {
+    mutating func ownValue(of key: Key, _ context: inout NodeContext) -> StoredValue? {
         let partition = Partition(of: key)
-        guard isOwner(of: partition), (1...Key.longest).contains(key.bytes.count),
-            let record = stored(key, partition), record.isLive(at: now.wall)
+        guard context.isOwner(of: partition), (1...Key.longest).contains(key.bytes.count),
+            let record = stored(key, partition, &context), record.isLive(at: context.now.wall)
         else { return nil }
         return StoredValue(record)
     }
@@ -106,9 +111,11 @@ extension Ground {
     }
 
     /// The record of a key with its value.
-    mutating func stored(_ key: Key, _ partition: Partition) -> Record? {
+    mutating func stored(_ key: Key, _ partition: Partition, _ context: inout NodeContext)
+        -> Record?
+    {
         key.bytes.withUnsafeBytes { bytes in
-            load(bytes, store.hash(of: bytes, partition: partition)).map(\.record)
+            load(bytes, store.hash(of: bytes, partition: partition), &context).map(\.record)
         }
     }
 }

@@ -1,31 +1,13 @@
 package import GrepvineDistCore
 
 /// What clients are told.
-extension Ground {
-    /// Values that wait in `effects` are counted: front ends begin nothing more past a bound (W6).
+extension NodeContext {
     mutating func reply(_ response: Response, to id: RequestID) {
-        if id.line != 0 { order.answered(id.line, wrote: response.version) }
-        var id = id
-        id.line = 0
-        if effects.isEmpty { replyBytes = 0 }
-        replyBytes += response.valueBytes
-        effects.append(.reply(response, id))
-    }
-
-    /// Tells a Redis client that its SET is done, or that the key of its GET is not there.
-    mutating func reply(plainly kind: PlainReplies.Kind, to id: RequestID, wrote: Version = .zero) {
-        if id.line != 0 { order.answered(id.line, wrote: wrote) }
-        plainReplies.append(kind, to: id)
-    }
-
-    /// Answers the GET of a Redis client.
-    mutating func reply(value: UnsafeRawBufferPointer, to id: RequestID) {
-        if id.line != 0 { order.answered(id.line, wrote: .zero) }
-        plainReplies.append(value: value, to: id)
+        replies.add(response, to: id, in: &effects)
     }
 
     /// The runtime has nothing to carry out or to hand over.
-    package var isSettled: Bool { effects.isEmpty && plainReplies.isEmpty }
+    package var isSettled: Bool { effects.isEmpty && replies.plain.isEmpty }
 
     /// Why no key may have so many bytes; nil when it may.
     package func refusal(ofKey count: Int) -> Failure? {

@@ -1,0 +1,17 @@
+import GrepvineDistCore
+
+/// Rate limits for warnings that clients or peers can cause repeatedly.
+struct WarningLimits {
+    private var byEvent = LogLimiter<String>()
+    private var byPeer = LogLimiter<Trouble>(interval: .seconds(60))
+
+    /// Whether a warning with this event name may be logged now.
+    mutating func admits(_ event: String, now: Instant) -> Bool {
+        byEvent.admit(event, now: now) != nil
+    }
+
+    /// How many warnings about the peer were suppressed before this one; nil to suppress it too.
+    mutating func admit(_ trouble: Trouble, now: Instant) -> Int? {
+        byPeer.admit(trouble, now: now)
+    }
+}

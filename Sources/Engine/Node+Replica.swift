@@ -1,0 +1,106 @@
+package import GrepvineDistCore
+package import GrepvineStorage
+package import GrepvineTransport
+
+/// The only ways in which front ends and the runtime change the local replica.
+///
+/// Each method takes the whole node. The server keeps its node in a class property, where separate
+/// accesses to `replica` and `context` in one call would violate exclusivity.
+extension Node {
+    /// Reads if the level needs no other owner. The record is valid until the next mutation.
+    @inline(__always)
+    package mutating func readLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?
+    ) -> LocalReplica.LocalRead {
+        replica.readLocally(key, partition, hash, level: level, &context)
+    }
+
+    /// Writes if this node is the only owner of the key.
+    @inline(__always)
+    package mutating func writeLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?
+    ) -> LocalReplica.LocalWrite {
+        replica.writeLocally(
+            key, partition, hash, value: value, expiry: expiry, level: level, &context)
+    }
+
+    /// Whether a GET or SET accesses the store at once, so that prefetching pays.
+    package func usesStoreAtOnce(readingAt level: Consistency?) -> Bool {
+        replica.usesStoreAtOnce(readingAt: level, context)
+    }
+
+    /// Serves a frame of a client that coordinates its own reads and writes.
+    ///
+    /// - Parameter answered: the count at which an earlier call for this frame paused.
+    package mutating func answerAsOwner(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after answered: Int,
+        output: inout IOBuffer
+    ) -> DirectClients.Progress {
+        repair.lastServed = context.now.instant
+        return directClients.answer(
+            header, body, after: answered, output: &output, &context, &replica)
+    }
+
+    /// Subscribes a client, and collects keyspace notifications if the subscription needs them.
+    package mutating func subscribe(
+        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8]
+    ) {
+        publishing.subscribe(client, to: kind, name, &context, &replica)
+    }
+
+    /// Answers the handshake of a peer or client.
+    package mutating func greet(
+        _ hello: Hello, from address: String
+    ) -> Result<Welcome, RefusedError> {
+        context.greet(hello, from: address, isPersistent: replica.isPersistent)
+    }
+
+    /// A page that the store will soon write to, for another thread to fault in.
+    package mutating func takeUpcomingPage() -> UpcomingPage? { replica.takeUpcomingPage() }
+
+    /// Calls `body` with the replica and the context in a single access to the node.
+    mutating func withReplica<Value>(
+        _ body: (inout LocalReplica, inout NodeContext) -> Value
+    ) -> Value {
+        body(&replica, &context)
+    }
+}
+
+// The write-ahead log and checkpoints.
+extension Node {
+    /// Whether `keepAll` has anything to write.
+    package var hasUnkept: Bool {
+        replica.store.hasUnkept || !replica.fenceTable.changed.isEmpty
+            || replica.persistence.hasUnloggedEvictions(replica.store)
+    }
+
+    /// Passes on the bytes that were appended to the log since the last call.
+    package mutating func keepAll(
+        _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
+    ) {
+        replica.keepAll(body)
+    }
+
+    /// Whether a checkpoint would free files or bring the one on disk up to date.
+    package var wantsMarks: Bool {
+        replica.store.hasFreed
+            || replica.persistence.wantsCheckpoint(isComplete: replica.isComplete(context))
+    }
+
+    /// Whether a checkpoint must be written before anything is sent.
+    package var needsMarks: Bool {
+        replica.persistence.needsCheckpoint(isComplete: replica.isComplete(context))
+    }
+
+    /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
+    package mutating func takeMarks() -> (marks: KeptMarks, freed: [UInt64]) {
+        replica.takeMarks(context)
+    }
+
+    /// Reports that a checkpoint is on disk.
+    package mutating func marksWereKept(_ noted: UInt64) {
+        replica.marksWereKept(noted, &context)
+        passOn()
+    }
+}

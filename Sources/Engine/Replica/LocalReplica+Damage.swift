@@ -1,0 +1,21 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Records that the disk has damaged.
+extension LocalReplica {
+    /// What this node acknowledged and does not hold any more counts towards no quorum (R5).
+    mutating func lacks(_ partition: Partition, _ context: inout NodeContext) {
+        partitions.beginRecovery(of: partition)
+        context.events.append(.lost)
+    }
+
+    /// Starts the recovery of partitions from which corrupt records were dropped.
+    mutating func recover(_ damaged: [Partition], _ context: inout NodeContext) {
+        context.metrics.repair.damaged += UInt64(damaged.count)
+        for partition in damaged {
+            context.log(.error, "record-damaged", ["partition": .count(partition.number)])
+            context.markDirty(partition)
+            lacks(partition, &context)
+        }
+    }
+}

@@ -1,0 +1,54 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// This node as one of the owners that are asked.
+extension LocalReplica {
+    mutating func reclaim(
+        _ message: ReclaimMessage, for peer: NodeID, _ context: borrowing NodeContext
+    ) -> ReclaimReply {
+        let id = HandedID(node: peer, number: message.number)
+        let partition = Partition(of: message.key)
+        guard context.isOwner(of: partition), partitions.countsForQuorum(partition) else {
+            return .unknown
+        }
+        keptAnswers.revoke(id, now: context.now.instant)
+        let kept = keptAnswers.answer(to: id)
+        guard let version = max(kept?.version ?? .zero, message.version ?? .zero).ifAny else {
+            return keptAnswers.isComplete(after: message.stamp) ? .refused : .unknown
+        }
+        guard let isTaken = hasTaken(version, on: message.key, partition) else { return .unknown }
+        guard isTaken else { return .refused }
+        return .taken(version, response: version == kept?.version ? kept?.response ?? [] : [])
+    }
+
+    /// Whether this node stores the version or has stored it; nil when it has forgotten.
+    func hasTaken(_ version: Version, on key: Key, _ partition: Partition) -> Bool? {
+        let stored = key.bytes.withUnsafeBytes { bytes in
+            store.find(bytes, store.hash(of: bytes, partition: partition))?.version
+        }
+        return stored == version ? true : store.held(version)
+    }
+
+    /// Keeps what a leader sends with a record that operations of other nodes have made. When one
+    /// of them is done anew meanwhile, a record that never was here is refused with this answer.
+    mutating func keepAnswers(
+        _ answers: UnsafeRawBufferPointer, of record: RecordView, _ context: borrowing NodeContext
+    ) -> WriteCoordinator.Reply? {
+        guard !answers.isEmpty else { return nil }
+        if keptAnswers.haveRevoked(oneOf: answers),
+            store.find(record.key, store.hash(of: record))?.version ?? .zero < record.version
+        {
+            switch store.held(record.version) {
+            case true?: break
+            case false?: return .refused(.conflict)
+            case nil: return .forgotten(record.version.changed(salt: 0))
+            }
+        }
+        keptAnswers.keep(answers, of: record.version, now: context.now.instant)
+        return nil
+    }
+}
+
+extension Version {
+    fileprivate var ifAny: Version? { self == .zero ? nil : self }
+}

@@ -1,0 +1,34 @@
+import GrepvineDistCore
+
+/// What the local replica may answer for one partition.
+enum PartitionState: Equatable {
+    /// The topology does not list this node as an owner.
+    case notOwned
+    /// The replica may have lost writes that it acknowledged, or cannot tell yet which of its
+    /// records have expired. It stores writes, but counts towards no quorum (R5).
+    ///
+    /// With `hasMissedWrites` it will still be catching up when recovery ends.
+    case recovering(hasMissedWrites: Bool)
+    /// The replica has all that it acknowledged and counts towards quorums. It may lack writes that
+    /// other owners acknowledged, so a grep or SCAN prefers another owner (G2).
+    case catchingUp
+    /// The replica can answer alone.
+    case inSync
+
+    var countsForQuorum: Bool { self == .inSync || self == .catchingUp }
+
+    var isRecovering: Bool {
+        if case .recovering = self { true } else { false }
+    }
+
+    var hasMissedWrites: Bool { self == .catchingUp || self == .recovering(hasMissedWrites: true) }
+}
+
+extension LocalReplica {
+    func state(of partition: Partition, _ context: borrowing NodeContext) -> PartitionState {
+        context.isOwner(of: partition) ? partitions.state(ofOwned: partition) : .notOwned
+    }
+
+    /// The number of partitions that are still being copied from other owners.
+    package var unsynced: Int { partitions.recoveringCount }
+}

@@ -1,0 +1,100 @@
+import GrepvineDistCore
+
+/// The state of each owned partition, and the transitions between states.
+///
+/// Ownership itself is not stored here: `LocalReplica.state(of:_:)` takes it from the topology.
+struct PartitionStates {
+    /// Nil until the node has a topology.
+    private var recovery: RecoveryTracker?
+    private var missed = MissedWrites()
+    /// Records were loaded from disk, and the node has not verified its wall clock yet.
+    private(set) var waitsForTime = false
+    /// Since when a majority of the other owners has been unreachable.
+    private var isolatedSince: Instant?
+
+    func state(ofOwned partition: Partition) -> PartitionState {
+        let hasMissedWrites = missed.contains(partition)
+        guard countsForQuorum(partition) else {
+            return .recovering(hasMissedWrites: hasMissedWrites)
+        }
+        return hasMissedWrites ? .catchingUp : .inSync
+    }
+
+    /// `state(ofOwned:).countsForQuorum` without the lookup of missed writes, for the hot path.
+    func countsForQuorum(_ owned: Partition) -> Bool {
+        !waitsForTime && recovery?.isInSync(owned) ?? false
+    }
+
+    var hasTopology: Bool { recovery != nil }
+
+    /// Partitions that are still being copied from other owners.
+    var recoveringCount: Int { recovery?.remaining ?? 0 }
+
+    /// Partitions that may lack writes which other owners acknowledged.
+    var behindCount: Int { missed.count }
+
+    /// Follows a topology. All partitions of the first one start in sync; those that a later one
+    /// adds start recovering.
+    mutating func adopt(_ topology: Topology, as node: NodeID) {
+        guard hasTopology else {
+            recovery = RecoveryTracker(node: node, topology: topology, isRecovering: false)
+            return
+        }
+        recovery?.adopt(topology)
+        missed.forget { !topology.isOwner(node, of: $0) }
+    }
+
+    mutating func waitForTime() { waitsForTime = true }
+
+    mutating func endWaitForTime() { waitsForTime = false }
+}
+
+// Recovery (R5).
+extension PartitionStates {
+    mutating func beginRecovery(ofAllIn topology: Topology, as node: NodeID) {
+        recovery = RecoveryTracker(node: node, topology: topology, isRecovering: true)
+    }
+
+    mutating func beginRecovery(of partition: Partition) { recovery?.forget(partition) }
+
+    /// The copies that recovery still needs, at most `limit`.
+    func pendingCopies(limit: Int, isReachable: (NodeID) -> Bool) -> [RecoveryTracker.Exchange] {
+        recovery?.pending(limit: limit, isReachable: isReachable) ?? []
+    }
+
+    /// Records that all of a peer's records of the partition have been merged.
+    mutating func copied(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) {
+        recovery?.reconciled(partition, with: peer, isWhole: peerIsInSync)
+    }
+}
+
+// Catching up (G2).
+extension PartitionStates {
+    /// Records that writes acknowledged before `end` may be missing.
+    mutating func fellBehind(in partition: Partition, before end: Instant) {
+        missed.note(partition, before: end)
+    }
+
+    /// Records that the replica has all that `owner` had at `time`.
+    ///
+    /// - Parameter needed: how many owners must match before the partition is in sync.
+    mutating func matched(
+        _ partition: Partition, with owner: NodeID, at time: Instant, needed: Int
+    ) {
+        missed.confirm(partition, by: owner, at: time, needed: needed)
+    }
+
+    mutating func compareSoon() { missed.compareSoon() }
+
+    /// True when it is time to compare with the other owners.
+    mutating func takeComparison(now: Instant) -> Bool { missed.takeComparison(now: now) }
+
+    /// Records that the node is isolated now, and returns for how long it has been.
+    mutating func continueIsolation(now: Instant) -> Duration {
+        let since = isolatedSince ?? now
+        isolatedSince = since
+        return now - since
+    }
+
+    mutating func endIsolation() { isolatedSince = nil }
+}
