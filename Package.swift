@@ -61,6 +61,7 @@ let package = Package(
     products: [
         .library(name: "GrepvineClient", targets: ["GrepvineClient"]),
         .library(name: "GrepvineNode", targets: ["GrepvineServer"]),
+        .library(name: "GrepvineScripting", targets: ["GrepvineScripting"]),
         .executable(name: "grepvine", targets: ["grepvine"]),
         .executable(name: "grepvine-sim", targets: ["grepvine-sim"]),
     ],
@@ -78,14 +79,21 @@ let package = Package(
         // Whole.
         library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"]),
         library("Scan", ["GrepvineDistCore", "GrepvineSearch", "GrepvineStorage"]),
-        library("Engine", below + ["GrepvineScan", "CLua"], with: inlining),
+        library("Engine", below + ["GrepvineScan"], with: inlining),
         library("Frontends", below + ["GrepvineScan", "GrepvineEngine"], with: inlining),
+        library(
+            "Scripting",
+            [
+                "GrepvineDistCore", "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine",
+                "CLua",
+            ]),
         library("Server", below + nodeModules + ["CLinux", "COpenSSL"]),
         library("Simulation", below + nodeModules),
         // Mains.
         .executableTarget(
             name: "grepvine",
-            dependencies: below + nodeModules + ["GrepvineClient", "GrepvineServer", "CLinux"],
+            dependencies: below + nodeModules
+                + ["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CLinux"],
             path: "Sources/grepvine", swiftSettings: common),
         .executableTarget(
             name: "grepvine-sim", dependencies: ["GrepvineSimulation", "GrepvineEngine"],
@@ -126,11 +134,12 @@ let package = Package(
         tests("Transport", ["GrepvineTransport", "GrepvineDistCore", "CMsgpack", "CZlib"]),
         // Shared fixtures. Only a test target may use `@testable import` in every kind of build.
         .testTarget(
-            name: "NodeTestSupport", dependencies: below + nodeModules,
+            name: "NodeTestSupport", dependencies: below + nodeModules + ["GrepvineScripting"],
             path: "Tests/NodeTestSupport", swiftSettings: unoptimised),
         tests("Scan", below + nodeModules + ["NodeTestSupport"]),
         tests("Engine", below + nodeModules + ["NodeTestSupport"]),
         tests("Frontends", below + nodeModules + ["NodeTestSupport"]),
+        tests("Scripting", below + nodeModules + ["NodeTestSupport", "GrepvineScripting"]),
         tests("Server", below + nodeModules + ["NodeTestSupport", "GrepvineServer"]),
         tests(
             "Client", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),

@@ -40,6 +40,8 @@ public struct NodeConfiguration: Sendable {
     package var keyring: Keyring?
     /// Whether clients may have the runtime disturb the traffic with peers.
     public var allowsChaos = false
+    /// Nil rejects scripts. `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
+    public var scriptEngine: NodeScriptEngine?
     /// A fault on purpose, so that the simulator can show that it would find it.
     package var plantedBug: PlantedBug?
     /// What `config show` prints for a running node, in order.

@@ -98,6 +98,9 @@ struct ServeTests {
     func embedded() throws {
         var told = try ServerConfiguration(ToolRun.values("serve", []).values)
         told.node.settings = []
+        // An application asks for Lua; the command line always has it.
+        #expect(told.node.scriptEngine != nil)
+        told.node.scriptEngine = nil
         // Both name it after the host, which is another one in tests.
         (told.node.name, told.node.host) = ("", "")
         // The listening host is the one that others are told.

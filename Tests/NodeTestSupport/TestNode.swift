@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineScripting
 import GrepvineTransport
 
 @testable import GrepvineEngine
@@ -23,6 +24,7 @@ final class TestNode {
     ) {
         var configuration = NodeConfiguration()
         configuration.name = "n\(id.high)"
+        configuration.scriptEngine = .lua
         configure(&configuration)
         now = Moment(instant: Instant(nanoseconds: 1_000_000_000), wall: Self.start)
         node = Node(

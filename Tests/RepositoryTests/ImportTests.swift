@@ -22,12 +22,16 @@ enum ImportGraph {
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
         ]),
         "Scan": core.union(["GrepvineSearch", "GrepvineStorage"]),
-        "Engine": below.union(["GrepvineScan", "CLua"]),
+        "Engine": below.union(["GrepvineScan"]),
         "Frontends": below.union(["GrepvineScan", "GrepvineEngine"]),
+        "Scripting": core.union([
+            "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine", "CLua",
+        ]),
         "Server": below.union(system).union(nodeModules).union(["COpenSSL", "Dispatch"]),
         "Simulation": below.union(nodeModules),
         "grepvine": below.union(system).union(nodeModules)
-            .union(["GrepvineClient", "GrepvineServer", "Foundation", "FoundationEssentials"]),
+            .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer"])
+            .union(["Foundation", "FoundationEssentials"]),
         "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineEngine", "Glibc", "Darwin"]),
     ]
 
@@ -72,6 +76,7 @@ struct ImportTests {
             ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
             ("Frontends", "GrepvineServer"),
             ("Client", "GrepvineDataTypes"), ("Transport", "GrepvineDataTypes"),
+            ("Engine", "CLua"), ("Server", "GrepvineScripting"),
             ("Simulation", "Glibc"), ("Helpers", "GrepvineDistCore"),
         ])
     func findsPlanted(_ folder: String, _ module: String) {

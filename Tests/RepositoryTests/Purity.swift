@@ -2,9 +2,10 @@
 /// and anything whose answer differs from process to process.
 enum Purity {
     static func covers(_ path: String) -> Bool {
-        ["DistCore", "DataTypes", "Gossip", "Search", "Scan", "Engine", "Frontends"].contains {
-            path.hasPrefix("Sources/\($0)/")
-        }
+        ["DistCore", "DataTypes", "Gossip", "Search", "Scan", "Engine", "Frontends", "Scripting"]
+            .contains {
+                path.hasPrefix("Sources/\($0)/")
+            }
     }
 
     private static let modules: Set = [

@@ -120,12 +120,15 @@ extension Operations {
             }
             command.microseconds = microseconds(at: context.now.wall)
             if operation.asksForVersion, value != before { command.version = nil }
-            answers.append(
-                operation.isScript
-                    ? ScriptRun.run(
-                        operation.words[1], on: key, arguments: operation.words[2...],
-                        value: &value, command)
-                    : operation.apply(amongOthersTo: &value, command))
+            if operation.isScript {
+                // A proposer without an interpreter leaves the script to the coordinator.
+                let engine = context.configuration.scriptEngine?.interpreter
+                answers.append(
+                    engine?.run(operation, on: key, value: &value, command)
+                        ?? .error(ScriptError.needsTransaction))
+            } else {
+                answers.append(operation.apply(amongOthersTo: &value, command))
+            }
             wants.take(from: &value)
         }
         guard !wants.undo(&value) else { return (answers, false) }

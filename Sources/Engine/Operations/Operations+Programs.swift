@@ -148,7 +148,8 @@ extension Operations {
                 now: context.now.wall, microseconds: microseconds(at: context.now.wall),
                 longestValue: context.limits.value))
         var assumed: [Key] = []
-        run.reply = run.program.run(in: &space) { keys in
+        let engine = context.configuration.scriptEngine?.interpreter
+        run.reply = run.program.run(in: &space, engine: engine) { keys in
             assumed += keys
             return keys.map { replica.ownValue(of: $0, &context) }
         }

@@ -27,28 +27,31 @@ extension Program {
     /// - Parameter guess: what keys may hold that a script asks for and that were not read. The
     ///   script goes on with that, only to tell what else it will ask for.
     func run(
-        in space: inout Workspace, guess: ([Key]) -> [StoredValue?]
+        in space: inout Workspace, engine: (any ScriptEngine)?, guess: ([Key]) -> [StoredValue?]
     ) -> OperationReply {
         withoutActuallyEscaping(guess) { guess in
-            let assume: ScriptRun.Assumption = { keys, space in
+            let assume: ScriptAssumption = { keys, space in
                 self.assume(keys, guess(keys), in: &space)
             }
             switch body {
-            case .command(let command): return perform(command, in: &space, assume)
+            case .command(let command): return perform(command, in: &space, engine, assume)
             case .commands(let commands):
                 var replies: [OperationReply] = []
-                for command in commands { replies.append(perform(command, in: &space, assume)) }
+                for command in commands {
+                    replies.append(perform(command, in: &space, engine, assume))
+                }
                 return .array(replies)
             case .script(let text, let keys, let arguments):
-                return ScriptRun.run(
+                return engine?.run(
                     text, keys: keys, arguments: arguments[...], in: &space, assuming: assume)
+                    ?? .error(ScriptError.noEngine)
             }
         }
     }
 
     private func perform(
-        _ command: [[UInt8]], in space: inout Workspace,
-        _ assume: @escaping ScriptRun.Assumption
+        _ command: [[UInt8]], in space: inout Workspace, _ engine: (any ScriptEngine)?,
+        _ assume: @escaping ScriptAssumption
     ) -> OperationReply {
         // What is about one key changes nothing when it fails.
         let before = Workspace.keyPlaces(of: command).count == 1 ? nil : space
@@ -56,9 +59,11 @@ extension Program {
         if command.count > 2, String(decoding: command[0], as: UTF8.self).lowercased() == "eval",
             let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
         {
-            reply = ScriptRun.run(
-                command[1], keys: Array(command[3..<3 + Int(count)]),
-                arguments: command[(3 + Int(count))...], in: &space, assuming: assume)
+            reply =
+                engine?.run(
+                    command[1], keys: Array(command[3..<3 + Int(count)]),
+                    arguments: command[(3 + Int(count))...], in: &space, assuming: assume)
+                ?? .error(ScriptError.noEngine)
         } else {
             reply = space.perform(command)
         }

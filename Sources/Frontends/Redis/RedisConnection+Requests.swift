@@ -185,7 +185,7 @@ extension RedisConnection {
         guard var program = programs[number] else { return false }
         let request = RequestID(session: id, number: number)
         switch response {
-        case .operated(.error(ScriptRun.needsMore), _): break
+        case .operated(.error(ScriptError.needsTransaction), _): break
         // FLUSHDB goes on in steps, or has found that there is nothing but this database.
         case .operated(Workspace.isNotDone, _):
             program.names = [:]

@@ -1,6 +1,7 @@
 import CLinux
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineScripting
 import GrepvineServer
 
 extension Command {
@@ -45,6 +46,7 @@ extension ServerConfiguration {
     /// What `serve` and `dev` have in common: each setting puts its value where its row says.
     init(common values: Values) {
         self.init()
+        node.scriptEngine = .lua
         node.use(gossipPreset: values.text("gossip-preset"))
         for setting in values.settings {
             guard let text = values.optionalText(setting.flag) else { continue }

@@ -35,6 +35,9 @@ enum ScriptingCommands {
         _ client: ClientHandle, byHash: Bool = false, readOnly: Bool = false,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
+        guard node.configuration.scriptEngine != nil else {
+            return client.respond(&output) { $0.appendError(ScriptError.noEngine) }
+        }
         guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0 else {
             return client.respond(&output) {
                 $0.appendError("ERR value is not an integer or out of range")
@@ -108,7 +111,10 @@ enum ScriptingCommands {
         switch (word, arguments.count) {
         case ("LOAD", 3):
             let text = Array(arguments[2])
-            if let fault = ScriptRun.fault(in: text) {
+            guard let engine = node.configuration.scriptEngine?.interpreter else {
+                return client.respond(&output) { $0.appendError(ScriptError.noEngine) }
+            }
+            if let fault = engine.compileError(in: text) {
                 return client.respond(&output) { $0.appendError(fault) }
             }
             let name = node.scripts.add(text)

@@ -1,10 +1,11 @@
 import CLua
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineEngine
 
 /// One run of a Lua script on one key (docs/decisions/0034). It sees the value that the key holds,
 /// and changes it as its commands say: the same function of the same value every time.
-package final class ScriptRun {
+final class ScriptRun {
     /// A script takes some tenths of a second at most, for nothing else is done meanwhile.
     private static let mostSteps: Int32 = 20_000_000
     private static let mostMemory = 32 << 20
@@ -16,11 +17,9 @@ package final class ScriptRun {
     /// Elements that the answer has so far: tables may hold one another.
     private var elements = 0
     /// Goes on although some keys were not read; nil when it must begin anew for each.
-    private let assume: Assumption?
+    private let assume: ScriptAssumption?
 
-    typealias Assumption = ([Key], inout Workspace) -> Void
-
-    private init(_ space: Workspace, _ assume: Assumption?) {
+    private init(_ space: Workspace, _ assume: ScriptAssumption?) {
         self.space = space
         self.assume = assume
     }
@@ -28,7 +27,7 @@ package final class ScriptRun {
     /// Runs the script with `KEYS` and `ARGV` as given. When it fails nothing is changed.
     static func run(
         _ text: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in space: inout Workspace, assuming assume: Assumption? = nil
+        in space: inout Workspace, assuming assume: ScriptAssumption? = nil
     ) -> OperationReply {
         let run = ScriptRun(space, assume)
         let reply = run.run(text, keys, arguments)
@@ -40,21 +39,6 @@ package final class ScriptRun {
         space = run.space
         return reply
     }
-
-    /// Runs it on the one key that whoever leads the key has read.
-    static func run(
-        _ text: [UInt8], on key: Key, arguments: ArraySlice<[UInt8]>, value: inout StoredValue?,
-        _ context: Operation.Context
-    ) -> OperationReply {
-        var space = Workspace([key: value], context)
-        let reply = run(text, keys: [key.bytes], arguments: arguments, in: &space)
-        guard space.need == nil, space.messages.isEmpty else { return .error(needsMore) }
-        value = space.values[key] ?? nil
-        return reply
-    }
-
-    /// The script touches other keys than its only one. It must be run as a program.
-    package static let needsMore = "ERR the script touches more keys than it was given"
 
     private func run(
         _ text: [UInt8], _ keys: [[UInt8]], _ arguments: ArraySlice<[UInt8]>
@@ -92,7 +76,7 @@ package final class ScriptRun {
     }
 
     /// What is wrong with a text that is no script; nil when it is one.
-    package static func fault(in text: [UInt8]) -> String? {
+    static func fault(in text: [UInt8]) -> String? {
         let never: grepvine_lua_call = { _, _, _ in 0 }
         guard let lua = grepvine_lua_open(mostMemory, mostSteps, never, nil) else {
             return "OOM no memory for a script"

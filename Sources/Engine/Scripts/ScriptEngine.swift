@@ -1,0 +1,48 @@
+package import GrepvineDataTypes
+package import GrepvineDistCore
+
+/// An interpreter for the scripts of EVAL (docs/decisions/0057). It must be deterministic: a node
+/// runs a script again whenever the script needs a key that has not been read yet.
+package protocol ScriptEngine: Sendable {
+    /// Runs a script with `KEYS` and `ARGV`. A script that fails leaves `space` unchanged.
+    ///
+    /// - Parameter assume: nil stops the script at the first key that has not been read.
+    func run(
+        _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
+        in space: inout Workspace, assuming assume: ScriptAssumption?
+    ) -> OperationReply
+
+    /// The error reply for a script that does not compile; nil if it does.
+    func compileError(in script: [UInt8]) -> String?
+}
+
+/// Supplies provisional values for unread keys, so that one run finds all keys that a script needs.
+package typealias ScriptAssumption = ([Key], inout Workspace) -> Void
+
+/// Error replies about scripts that do not depend on the interpreter.
+package enum ScriptError {
+    package static let noEngine =
+        "ERR scripting is not enabled on this node: import GrepvineScripting and set"
+        + " configuration.node.scriptEngine = .lua"
+
+    /// The proposer cannot run the script as an atomic command on one key. The coordinator then
+    /// runs it as a transaction.
+    package static let needsTransaction = "ERR the script touches more keys than it was given"
+}
+
+extension ScriptEngine {
+    /// Runs a script as an atomic command on the one key that the proposer has read.
+    func run(
+        _ command: Operation, on key: Key, value: inout StoredValue?, _ context: Operation.Context
+    ) -> OperationReply {
+        var space = Workspace([key: value], context)
+        let reply = run(
+            command.words[1], keys: [key.bytes], arguments: command.words[2...], in: &space,
+            assuming: nil)
+        guard space.need == nil, space.messages.isEmpty else {
+            return .error(ScriptError.needsTransaction)
+        }
+        value = space.values[key] ?? nil
+        return reply
+    }
+}
