@@ -181,7 +181,7 @@ struct ListingTests {
         #expect(Stop(Failure(.unavailable, "1 of 3 owners")).code == .failure)
         #expect(
             Stop(Failure(.timedOut, "x", isDefinite: false)).message
-                == "timed-out: x; it may have been done all the same")
+                == "timed-out: x; the write may have been applied")
     }
 
     @Test(

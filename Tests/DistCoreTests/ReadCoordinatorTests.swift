@@ -181,7 +181,7 @@ struct ReadCoordinatorTests {
             return
         }
         #expect(silent.code == .stale && silent.missing == [node(2)])
-        #expect(silent.failure().message.contains("missing \(node(2).short)"))
+        #expect(silent.failure().message.contains("unreachable: \(node(2).short)"))
         (read, _) = Self.behind()
         _ = read.receive(Self.whole(4), from: node(1))
         guard case .finish(.failed(let older)) = read.receive(Self.whole(4), from: node(2)) else {

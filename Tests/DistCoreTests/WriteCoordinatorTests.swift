@@ -180,8 +180,8 @@ struct WriteCoordinatorTests {
         #expect(failure.version == Self.stamp)
         #expect(
             failure.message
-                == "QUORUM needs 2 of 3 owners and reached 1; missing n0, n2; "
-                + "it may have been written: retrying version \(Self.stamp) writes it once")
+                == "QUORUM needs 2 of 3 replicas, 1 replied (unreachable: n0, n2); "
+                + "the write may have been applied (version \(Self.stamp))")
         #expect(write.expire() == .wait)
     }
 
@@ -197,8 +197,8 @@ struct WriteCoordinatorTests {
         #expect(shortfall.code == .overloaded)
         #expect(
             shortfall.failure { "n\($0.low)" }.message.hasPrefix(
-                "QUORUM needs 2 of 3 owners and reached 0; out of room (--max-memory or disk) n0;"
-                    + " missing n2; "))
+                "QUORUM needs 2 of 3 replicas, 0 replied (out of memory or disk space: n0;"
+                    + " unreachable: n2); "))
     }
 
     @Test("goes on counting after the end, and ends only once")

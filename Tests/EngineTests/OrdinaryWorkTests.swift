@@ -131,7 +131,7 @@ struct OrdinaryWorkTests {
         #expect(trio.value(of: "k", at: 0) == nil, "this node takes it last (W2)")
         trio.advance(.seconds(6))
         let reply = trio.face.proceed()
-        #expect(reply.hasPrefix("-NOREPLICAS QUORUM needs 2 of 3 owners and reached 0"), "\(reply)")
+        #expect(reply.hasPrefix("-NOREPLICAS QUORUM needs 2 of 3 replicas, 0 replied"), "\(reply)")
     }
 
     @Test("a read finds what others have and this node missed (R2)")

@@ -130,7 +130,7 @@ struct RetryTests {
         _ = set([1], retrying: version)
         let failure = try #require(refusal(set([2], retrying: version)))
         #expect(failure.code == .badRequest)
-        #expect(failure.message.contains("names another value already"))
+        #expect(failure.message.contains("differs from the first attempt"))
         #expect(stored()?.value == [1])
         #expect(test.metrics.versionsReused == 1)
     }

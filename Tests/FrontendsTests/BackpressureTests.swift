@@ -123,7 +123,7 @@ struct BackpressureTests {
         for number in questions(.read) { refuse(number) }
         #expect(face.proceed() == "")
         let error = face.proceed()
-        #expect(error.hasPrefix("-ERR QUORUM needs 2 of 2 owners and reached 1"), "\(error)")
+        #expect(error.hasPrefix("-ERR QUORUM needs 2 of 2 replicas, 1 replied"), "\(error)")
         #expect(face.call("PING") == "+PONG\r\n")
         #expect(questions(.read).isEmpty, "no more of its keys are asked for")
 

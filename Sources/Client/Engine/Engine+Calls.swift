@@ -123,7 +123,7 @@ extension Engine {
         let wasTransmitted = connection.bytesSent > start
         let failure = Failure(
             .disconnected,
-            "the connection to \(link.address) ended before the answer came: \(why.message)")
+            "the connection to \(link.address) ended before the answer came: \(why.cause)")
         call.lastFailure = failure
         if case .connection = call.target { return finish(call, failure) }
         guard call.isRead || !wasTransmitted else { return finish(call, failure.indefinite) }
@@ -141,18 +141,18 @@ extension Engine {
             link.silentTimeouts += 1
             if link.silentTimeouts >= 3 { fail(link, Self.silent(link)) }
         case .queued(let link):
-            let why = link.lastFailure.map { ": \($0.message)" } ?? ""
+            let why = link.lastFailure.map { ": \($0.cause)" } ?? ""
             failure = Failure(
-                .timedOut, "not sent within \(call.timeout), \(link.address) is not connected\(why)"
+                .timedOut, "timed out after \(call.timeout), \(link.address) is not connected\(why)"
             )
         case .fanned(let fanOut):
             failure = Failure(
                 .timedOut, "too few owners answered within \(call.timeout)",
                 isDefinite: call.isRead, version: fanOut.write?.version)
         default:
-            let why = call.lastFailure.map { ": \($0.message)" } ?? ""
+            let why = call.lastFailure.map { ": \($0.cause)" } ?? ""
             let missing = topology == nil ? ", no topology yet" : ""
-            failure = Failure(.timedOut, "not sent within \(call.timeout)\(missing)\(why)")
+            failure = Failure(.timedOut, "timed out after \(call.timeout)\(missing)\(why)")
         }
         finish(call, call.isRead || failure.isDefinite ? failure : failure.indefinite)
     }
@@ -204,7 +204,7 @@ extension Engine {
     private func exhausted(_ call: Call) -> Failure {
         if let failure = call.lastFailure { return failure }
         if let decisive = call.reasons.first(where: { $0.code != .unavailable }) { return decisive }
-        let detail = call.reasons.map(\.message).joined(separator: "; ")
-        return Failure(.unreachable, "no node could be reached, nothing was sent: \(detail)")
+        let detail = call.reasons.map(\.cause).joined(separator: "; ")
+        return Failure(.unreachable, "no node could be reached: \(detail); nothing was sent")
     }
 }

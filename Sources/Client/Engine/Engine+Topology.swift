@@ -64,18 +64,18 @@ extension Engine {
             }
             backlog += waiting
         case .success: giveUp(waiting, "a node answered the wrong question", .badResponse)
-        case .failure(let failure): giveUp(waiting, failure.message, failure.code)
+        case .failure(let failure): giveUp(waiting, failure.cause, failure.code)
         }
     }
 
     /// With an older topology at hand there are still owners to try.
-    private func giveUp(_ waiting: [Call], _ message: String, _ code: Failure.Code) {
+    private func giveUp(_ waiting: [Call], _ cause: String, _ code: Failure.Code) {
         guard topology == nil else {
             backlog += waiting
             return
         }
         let code = code == .timedOut || code == .disconnected ? Failure.Code.unreachable : code
-        for call in waiting { finish(call, Failure(code, "no topology: \(message)")) }
+        for call in waiting { finish(call, Failure(code, "no topology: \(cause)")) }
     }
 
     /// True when it is news.

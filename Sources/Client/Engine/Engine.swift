@@ -217,13 +217,3 @@ final class Engine: @unchecked Sendable {
         resumeCompleted()
     }
 }
-
-extension Failure {
-    /// This failure marked as indefinite: the write may have happened anyway.
-    var indefinite: Failure {
-        var failure = self
-        failure.isDefinite = false
-        failure.message += "; the write may have happened"
-        return failure
-    }
-}

@@ -49,28 +49,32 @@ package struct Shortfall: Hashable, Sendable {
 
     /// As a client sees it, with the names of the missing owners.
     package func failure(naming name: (NodeID) -> String = \.short) -> Failure {
-        let away = missing.filter { !full.contains($0) }
-        let absent =
-            (full.isEmpty
-                ? ""
-                : "; out of room (--max-memory or disk) \(Self.list(full.map(name)))")
-            + (away.isEmpty ? "" : "; missing \(Self.list(away.map(name)))")
-        let effect =
-            switch (version, isDefinite) {
-            case (nil, _): ""
-            case (_, true): "; nothing was written"
-            case (let version?, false):
-                "; it may have been written: retrying version \(version) writes it once"
-            }
-        if code == .stale {
-            return Failure(
-                code, "the version that the reader knows of is on no owner that answered" + absent)
-        }
+        let cause = cause(naming: name)
+        if code == .stale { return Failure(code, cause) }
+        // Without a version no write was attempted, so there is no outcome to state.
+        if version == nil, isDefinite { return Failure(code, cause, epoch: epoch) }
         return Failure(
-            code,
-            "\(level.rawValue) needs \(needed) of \(owners) owners and reached \(reached)"
-                + absent + effect,
-            isDefinite: isDefinite, version: version, epoch: epoch)
+            code, cause: cause, outcome: isDefinite ? .notApplied : .unknown, version: version,
+            epoch: epoch)
+    }
+
+    private func cause(naming name: (NodeID) -> String) -> String {
+        let others = missing.filter { !full.contains($0) }
+        if code == .overloaded, others.isEmpty {
+            guard !full.isEmpty else { return "too many requests are pending on this node" }
+            let (nodes, their) = full.count == 1 ? ("node", "its") : ("nodes", "their")
+            return "\(nodes) \(Self.list(full.map(name))) reached \(their) memory or disk limit"
+                + " (--max-memory)"
+        }
+        let isSilence = [.unavailable, .timedOut, .stale, .overloaded].contains(code)
+        let groups = [
+            ("out of memory or disk space", full), (isSilence ? "unreachable" : "failed", others),
+        ]
+        .filter { !$0.1.isEmpty }.map { "\($0.0): \(Self.list($0.1.map(name)))" }
+        let detail = groups.isEmpty ? "" : " (\(groups.joined(separator: "; ")))"
+        if code == .stale { return "no replica that replied has the requested version" + detail }
+        return "\(level.rawValue) needs \(needed) of \(owners) replicas, \(reached) replied"
+            + detail
     }
 
     private static func list(_ names: [String]) -> String { names.joined(separator: ", ") }

@@ -41,7 +41,7 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
     /// For people: names the value and the limit, and says what to do.
     public var message: String
     /// The operation certainly did not happen and will not.
-    public var isDefinite: Bool
+    public let isDefinite: Bool
     /// The version of a write that may have happened: retrying with it is idempotent. Nil when the
     /// node that stamped it was not heard of any more.
     public var version: GrepvineVersion?

@@ -142,12 +142,9 @@ struct Flushes {
             return context.reply(.operated(.ok, .zero), to: flush.request)
         }
         let names = flush.waiting.sorted().map { context.name(of: $0) }.joined(separator: ", ")
-        let effect = flush.limit == nil ? "nothing was deleted" : "some keys may be deleted"
-        context.reply(
-            .failure(
-                Failure(
-                    .timedOut, "no answer from \(names); \(effect)",
-                    isDefinite: flush.limit == nil)), to: flush.request)
+        let outcome: Failure.Outcome = flush.limit == nil ? .notApplied : .partial
+        let failure = Failure(.timedOut, cause: "no reply from \(names)", outcome: outcome)
+        context.reply(.failure(failure), to: flush.request)
     }
 
     /// The connection to a member broke: the others may be enough.

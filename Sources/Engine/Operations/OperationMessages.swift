@@ -39,7 +39,7 @@ struct OperateReplyMessage: DecodedMessage {
         let body = response.encoded()
         guard body.count > FrameHeader.longestFrame - FrameHeader.size else { return body }
         let text = "the answer has \(body.count) bytes, which is too much at once"
-        return Response.failure(Failure(.tooLarge, text, isDefinite: false)).encoded()
+        return Response.failure(Failure(.tooLarge, cause: text, outcome: .unknown)).encoded()
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {

@@ -199,18 +199,16 @@ extension Operations {
             endPromise(round.ballot, on: key, &context, &replica)
             handBack(key, &context, &replica)
         case .conflict(let newer, isDefinite: false):
-            let text = "\(newer) was written at the same time; the operation may have counted"
-            end(key, .failure(Failure(.conflict, text, isDefinite: false)), &context, &replica)
+            let text = "\(newer) was written at the same time"
+            end(
+                key, .failure(Failure(.conflict, cause: text, outcome: .unknown)), &context,
+                &replica)
         case .failed(let shortfall):
             if shortfall.isDefinite { endPromise(round.ballot, on: key, &context, &replica) }
             var failure = shortfall.failure(naming: { context.name(of: $0) })
             if !shortfall.isDefinite {
                 // A version names what all operations of the round made: no retry of one of them.
-                let reason =
-                    shortfall.code == .overloaded
-                    ? "too few owners had room for it" : "too few owners have answered in time"
-                failure = Failure(
-                    shortfall.code, "\(reason); the operation may have counted", isDefinite: false)
+                failure = Failure(failure.code, cause: failure.cause, outcome: .unknown)
             }
             end(key, .failure(failure), &context, &replica)
         }

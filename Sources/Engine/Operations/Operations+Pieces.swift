@@ -124,8 +124,7 @@ extension Operations {
             if case .failed(let shortfall) = outcome {
                 failure = shortfall.failure(naming: { context.name(of: $0) })
             }
-            failure.isDefinite = true
-            return end(list, .failure(failure), &context, &replica)
+            return end(list, .failure(failure.with(.notApplied)), &context, &replica)
         }
         lines[list]?.round?.pieces.open -= 1
         guard round.pieces.open == 1 else { return }

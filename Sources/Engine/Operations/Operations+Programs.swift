@@ -234,7 +234,8 @@ extension Operations {
         case .conflict where run.stage == .writing && run.records.count > 1: break
         case .conflict(_, let isDefinite):
             let text = "others wrote one of its keys at the same time"
-            run.failure = Failure(.conflict, text, isDefinite: isDefinite)
+            run.failure = Failure(
+                .conflict, cause: text, outcome: isDefinite ? .notApplied : .unknown)
         case .failed(let shortfall):
             run.failure = shortfall.failure(naming: { context.name(of: $0) })
         }
@@ -254,12 +255,11 @@ extension Operations {
             return failure.code == .conflict
                 ? beginAnew(id, &context, &replica) : end(id, .failure(failure), &context, &replica)
         }
-        let text =
-            isDecided
-            ? "it is decided, and takes effect once they answer"
-            : "either all that it writes will be there, or nothing"
+        // A single node writes no commit record, so nothing completes the writes that failed.
+        let result: Failure.Outcome =
+            !isDecided ? .unknown : context.isSoleOwner ? .partial : .committed
         end(
-            id, .failure(Failure(failure.code, "\(failure.message); \(text)", isDefinite: false)),
+            id, .failure(Failure(failure.code, cause: failure.cause, outcome: result)),
             isOver: false, &context, &replica)
     }
 

@@ -168,6 +168,6 @@ extension Operations {
     }
 
     static func perhaps(_ code: Failure.Code, _ reason: String) -> Failure {
-        Failure(code, "\(reason); the operation may have counted", isDefinite: false)
+        Failure(code, cause: reason, outcome: .unknown)
     }
 }

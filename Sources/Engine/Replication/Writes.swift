@@ -355,27 +355,21 @@ struct Writes: ~Copyable {
         _ context: borrowing NodeContext
     ) -> Response {
         let version = write.coordinator.version
+        func rejected(_ code: Failure.Code, _ reason: String) -> Response {
+            .failure(
+                Failure(
+                    code, cause: "retry rejected: \(reason)", outcome: .unknown, version: version))
+        }
         switch outcome {
         case .conflict(let newer, isDefinite: true):
-            let text =
-                "version \(version) never took effect, because \(newer) was there before it; write"
-                + " anew"
-            return .failure(Failure(.conflict, text))
+            let cause = "version \(version) is older than the stored version \(newer)"
+            return .failure(Failure(.conflict, cause: cause, outcome: .notApplied))
         case .conflict(let newer, isDefinite: false):
-            let text =
-                "version \(version) was written over by \(newer), or never took effect; it will"
-                + " not any more"
-            return .failure(Failure(.conflict, text, isDefinite: false, version: version))
+            return rejected(.conflict, "the key has the newer version \(newer)")
         case .failed(let shortfall) where shortfall.code == .badRequest:
-            let text =
-                "version \(version) names another value already, which stays: retry with the value,"
-                + " type and expiry of the first attempt, or write anew"
-            return .failure(Failure(.badRequest, text, isDefinite: false, version: version))
+            return rejected(.badRequest, "the value, type or expiry differs from the first attempt")
         case .failed(let shortfall) where shortfall.code == .conflict:
-            let text =
-                "version \(version) is older than what all owners have settled: it took effect"
-                + " before, or never will"
-            return .failure(Failure(.conflict, text, isDefinite: false, version: version))
+            return rejected(.conflict, "the version is older than the purge horizon")
         case .failed, .written:
             return response(to: outcome, write, existed: existed, context).indefinite
         }
@@ -394,7 +388,8 @@ struct Writes: ~Copyable {
         case .conflict(let newer, let isDefinite):
             .failure(
                 Failure(
-                    .conflict, "\(newer) was written at the same time", isDefinite: isDefinite))
+                    .conflict, cause: "\(newer) was written at the same time",
+                    outcome: isDefinite ? .notApplied : .unknown))
         case .failed(let shortfall): .failure(shortfall.failure(naming: { context.name(of: $0) }))
         }
     }
@@ -403,9 +398,8 @@ struct Writes: ~Copyable {
 extension Response {
     /// This response with any failure marked as indefinite: something may have been written.
     var indefinite: Response {
-        guard case .failure(var failure) = self else { return self }
-        failure.isDefinite = false
-        return .failure(failure)
+        guard case .failure(let failure) = self else { return self }
+        return .failure(failure.indefinite)
     }
 }
 

@@ -9,7 +9,8 @@ struct Tally {
     private(set) var failures = 0
     /// The first one.
     private(set) var failure: Failure?
-    private var areDefinite = true
+    /// Some key was written, or may have been.
+    private var mayHaveWritten = false
     /// The other keys of the command were not asked for any more.
     private var isGivenUp = false
 
@@ -21,26 +22,23 @@ struct Tally {
         parts += 1
         switch response {
         case .entry(_?): existed += 1
-        case .written(let receipt): existed += receipt.existed ? 1 : 0
+        case .written(let receipt):
+            existed += receipt.existed ? 1 : 0
+            mayHaveWritten = true
         case .failure(let failure):
             failures += 1
-            areDefinite = areDefinite && failure.isDefinite
+            mayHaveWritten = mayHaveWritten || !failure.isDefinite
             self.failure = self.failure ?? failure
         default: break
         }
     }
 
-    /// The first failure, and what it does not say about the other keys. Nil without one.
+    /// The cause of the first failure with the outcome of the whole command; nil if no key failed.
     var error: String? {
         guard let failure else { return nil }
-        guard failures < parts || !areDefinite || isGivenUp else {
-            return ErrorReply.text(for: failure)
-        }
-        var first = failure
-        let effect = "; nothing was written"
-        if first.message.hasSuffix(effect) { first.message.removeLast(effect.count) }
-        let rest = isGivenUp ? "; those behind them were left out" : ""
-        return ErrorReply.text(for: first)
-            + "; so \(failures) of \(parts) keys failed, each on its own" + rest
+        guard mayHaveWritten else { return ErrorReply.text(for: failure) }
+        let count = "\(failures) of \(isGivenUp ? "the first " : "")\(parts) keys failed"
+        return ErrorReply.text(
+            for: Failure(failure.code, cause: "\(count): \(failure.cause)", outcome: .partial))
     }
 }

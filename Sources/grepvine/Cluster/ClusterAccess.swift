@@ -52,15 +52,12 @@ struct ClusterAccess: Sendable {
 }
 
 extension Stop {
-    /// A failure as people see it: what happened, and whether it may have happened all the same.
-    /// One that names a version says so by itself.
+    /// A failure for the terminal. The message says so if the request may have been applied.
     init(_ failure: Failure) {
-        let isPlain = failure.isDefinite || failure.version != nil
-        let doubt = isPlain ? "" : "; it may have been done all the same"
+        let message = failure.isDefinite ? failure.message : failure.indefinite.message
         let isUnreachable = failure.code == .disconnected || failure.code == .unreachable
         self.init(
-            "\(failure.code.rawValue): \(failure.message)\(doubt)",
-            isUnreachable ? .unreachable : .failure)
+            "\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)
     }
 }
 
