@@ -1,4 +1,6 @@
+import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineEngine
 import GrepvineTransport
 import Testing
 
