@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 import Testing
 
 @Suite("The time of the cluster")
@@ -154,3 +155,5 @@ struct ClusterTimeTests {
 extension Duration {
     fileprivate var magnitude: Duration { self < .zero ? .zero - self : self }
 }
+
+private func node(_ number: Int) -> NodeID { NodeID(high: 7, low: UInt64(number)) }

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 import Testing
 
 private func clock(_ number: Int64) -> HybridClock {

@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// How far an owner has agreed with the others about what a partition holds (T2–T4).
 package struct FenceMark: Hashable, Sendable {
     /// What is stamped up to here is refused, unless it comes from another owner that refuses the

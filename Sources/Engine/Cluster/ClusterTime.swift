@@ -1,3 +1,5 @@
+package import GrepvineDistCore
+
 /// What time a node takes it to be: that of its own wall clock while most members agree with it,
 /// and otherwise theirs. So one clock that is wrong, however it became so, harms nobody
 /// (docs/decisions/0031).
