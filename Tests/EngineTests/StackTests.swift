@@ -1,3 +1,4 @@
+import CMsgpack
 import Glibc
 import GrepvineDistCore
 import GrepvineTransport
