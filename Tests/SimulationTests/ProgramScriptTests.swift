@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import Testing
 
