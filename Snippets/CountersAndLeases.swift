@@ -1,4 +1,4 @@
-// Counting, changing a value and taking turns, whoever else does the same.
+// Atomic counters, compare-and-set updates and leases, all safe with concurrent clients.
 
 import GrepvineClient
 
@@ -14,7 +14,8 @@ try await withClient(configuration) { client in
     }
 
     try await client.withLease("report", lasting: .seconds(10)) { lease in
-        // Whoever stores the report refuses tokens that are lower than one it has seen.
+        // The system that stores the report should reject a fencing token below the highest it has
+        // seen.
         print("writing the report with token \(lease.token)")
     }
 }

@@ -1,4 +1,4 @@
-// A node that lives as long as a service does, and logs where the service logs.
+// Runs an embedded node for the lifetime of a service, and forwards its log events.
 
 import GrepvineServer
 
@@ -6,11 +6,11 @@ let server = try GrepvineServer(GrepvineServerConfiguration()) { event in
     if event.level != .debug { print(event) }
 }
 
-// `run()` blocks no thread. Frameworks that run services end them by cancelling their tasks.
+// `run()` does not block a thread. Cancel its task to stop the node, as service frameworks do.
 let running = Task { try await server.run() }
 try await server.whenReady()
 print("listening at \(server.address), ready: \(server.isReady)")
 
 running.cancel()
-// Returns when requests under way have ended and the others know that the node leaves.
+// Returns once requests in flight have finished and the node has announced that it is leaving.
 try await running.value

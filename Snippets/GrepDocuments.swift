@@ -1,4 +1,4 @@
-// Searching every document of the cluster, as the hits come in.
+// Searches all documents in the cluster and prints hits as they arrive.
 
 import GrepvineClient
 
@@ -11,7 +11,7 @@ try await withClient(configuration) { client in
     query.keyPrefix = Array("logs/".utf8)
     query.limit = 100
 
-    // `throws(…)` behind `do` is what makes `error` a `GrepvineFailure`.
+    // `do throws(…)` gives `error` the type `GrepvineFailure` in the catch block.
     do throws(GrepvineFailure) {
         // Leaving the loop, by `break` or by an error, stops the search on every node.
         for try await event in client.grep(query) {
@@ -22,7 +22,7 @@ try await withClient(configuration) { client in
                     print("\(document.key):\(line.number):\(text)")
                 }
             case .summary(let summary) where summary.isComplete:
-                print("\(summary.documentsSearched) documents, all of them")
+                print("complete: searched \(summary.documentsSearched) documents")
             case .summary(let summary):
                 print("\(summary.missingPartitions) of 1,024 partitions were not searched")
             }

@@ -1,4 +1,4 @@
-// What went wrong, and whether it certainly did not happen.
+// Handles failures, and retries a write safely whether or not it was applied.
 
 import GrepvineClient
 
@@ -8,12 +8,12 @@ func store(_ name: String, as key: GrepvineKey, with client: GrepvineClient)
     do {
         try await client.set(key, name, consistency: .quorum, timeout: .seconds(1))
     } catch  where !error.isDefinite && error.version != nil {
-        // The write may have happened. Under the same version it happens once, and never over
-        // what somebody else wrote since.
+        // The write may have been applied. A retry with the same version is idempotent and never
+        // overwrites a newer write.
         try await client.set(
             key, name, consistency: .quorum, retrying: error.version, timeout: .seconds(5))
     } catch  where error.isRetryable {
-        // It certainly did not happen, and trying again may help.
+        // The write was not applied, and the failure may be transient.
         try await client.set(key, name, consistency: .quorum, timeout: .seconds(5))
     }
 }
@@ -27,7 +27,7 @@ do {
     }
 } catch let failure as GrepvineFailure {
     switch failure.code {
-    case .wrongCluster: print("these seeds lead elsewhere: \(failure.message)")
+    case .wrongCluster: print("the seeds belong to another cluster: \(failure.message)")
     case .unavailable: print("too few nodes are up: \(failure.message)")
     default: print(failure)
     }

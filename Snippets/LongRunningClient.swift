@@ -1,4 +1,4 @@
-// A client that lives as long as a service does.
+// Runs one client for the lifetime of a service.
 
 import GrepvineClient
 
@@ -15,7 +15,7 @@ configuration.writeConsistency = .quorum
 configuration.timeout = .milliseconds(500)
 
 let client = GrepvineClient(configuration)
-// From here on calls work, even before the task below is scheduled.
+// Calls work as soon as `start()` returns, even before the `run()` task is scheduled.
 try client.start()
 
 try await withThrowingTaskGroup(of: Void.self) { group in
@@ -25,7 +25,7 @@ try await withThrowingTaskGroup(of: Void.self) { group in
         let plant = try await client.get("plants/hop", as: Plant.self)
         print(plant?.height ?? 0)
     }
-    // The second task is done, or failed: end the first.
+    // When the second task finishes or fails, cancel the first to stop the client.
     _ = try await group.next()
     group.cancelAll()
 }

@@ -1,4 +1,4 @@
-// A session reads its own writes from a single owner: at ONE, and never behind what it has seen.
+// A session provides read-your-writes consistency while reading at level ONE.
 
 import GrepvineClient
 
@@ -11,7 +11,7 @@ try await withClient(configuration) { client in
     let receipt = try await session.set("cart", "3 apples", consistency: .quorum)
     print(try await session.get("cart")?.text ?? "nothing")
 
-    // Somebody else, who was told the version, is as well off.
+    // Any client that knows the version gets the same guarantee with `atLeast`.
     let cart = try await client.get("cart", consistency: .one, atLeast: receipt.version)
     print(cart?.text ?? "nothing")
 }

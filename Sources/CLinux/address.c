@@ -55,7 +55,7 @@ void grepvine_from_sockaddr(
     memcpy(&address->low, bytes + 8, 8);
 }
 
-/// The code of getaddrinfo, or 0 with `*found` addresses.
+/// Calls getaddrinfo and returns its error code, or 0 after storing `*found` addresses.
 static int lookup_host(
     const char *host, uint16_t port, int flags, struct grepvine_address *addresses, int capacity,
     int *found) {
@@ -92,7 +92,7 @@ int grepvine_resolve(
     const char *host, uint16_t port, struct grepvine_address *addresses, int capacity) {
     int found;
     int code = lookup_host(host, port, AI_ADDRCONFIG, addresses, capacity, &found);
-    // Loopback alone does not count as configured, so ask again for whatever there is.
+    // AI_ADDRCONFIG fails on a host that has only a loopback interface, so retry without it.
     if (code != 0) code = lookup_host(host, port, 0, addresses, capacity, &found);
     if (code == 0) return found;
     return code < 0 ? code : -code;

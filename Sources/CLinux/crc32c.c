@@ -20,11 +20,12 @@ static uint32_t crc_software(uint32_t crc, const unsigned char *bytes, size_t co
 }
 
 #if defined(__x86_64__)
-// The instruction takes three cycles, and one can begin in each. So long inputs are summed in three
-// lanes of this many bytes side by side.
+// The CRC32 instruction has a latency of three cycles and a throughput of one per cycle, so long
+// inputs are processed as three interleaved lanes of this many bytes.
 #define LANE 256
 
-// What LANE zeroes make of each byte of a sum. A CRC is linear, so this joins the lanes.
+// Lookup table that advances a CRC over LANE zero bytes, one row per byte of the CRC. CRCs are
+// linear, so this table combines the results of the lanes.
 static uint32_t shift_table[4][256];
 
 static uint32_t shift_lane(uint32_t crc) {

@@ -22,7 +22,7 @@ int grepvine_datagram_bind(const struct grepvine_address *address) {
     return fd;
 }
 
-/// Points each header at its slot of the slab and at its address.
+/// Points each message header at its buffer in `slab` and at its address.
 static void prepare_headers(
     struct mmsghdr *headers, struct iovec *vectors, struct sockaddr_storage *names,
     const uint8_t *slab, size_t slot, int count) {

@@ -48,8 +48,8 @@ void grepvine_prefault(uintptr_t address) {
 
 void grepvine_trim_heap(void) {
 #ifdef __GLIBC__
-    // malloc_trim leaves the free end of a thread's own heap alone, which may have 64 MiB. So that
-    // is borrowed in blocks, whose pages are given back.
+    // malloc_trim does not shrink the top of a per-thread arena, which can hold 64 MiB. Allocate
+    // that space in blocks and release their pages with madvise.
     enum { count = 64, size = 1 << 20 };
     void *blocks[count];
     for (int index = 0; index < count; index++) {
@@ -64,8 +64,8 @@ void grepvine_trim_heap(void) {
 
 static void handle_sigbus(int number) {
     static const char text[] =
-        "grepvine: a file in the data directory could not be read: the disk fails, or the file was"
-        " cut short while the node ran\n";
+        "grepvine: cannot read a mapped file in the data directory: the disk has failed, or the"
+        " file was truncated while the node was running\n";
     ssize_t written = write(STDERR_FILENO, text, sizeof text - 1);
     (void)written;
     signal(number, SIG_DFL);

@@ -40,7 +40,7 @@ int grepvine_poll_modify(int poll, int fd, uint64_t token, uint32_t interest) {
 
 int grepvine_poll_remove(int poll, int fd) { return control(poll, EPOLL_CTL_DEL, fd, 0, 0); }
 
-// Linux before 5.11 waits in milliseconds.
+// Uses epoll_pwait2 for nanosecond timeouts. Before Linux 5.11, rounds up to milliseconds.
 static int wait_for_events(int poll, struct epoll_event *batch, int capacity, int64_t nanoseconds) {
     if (nanoseconds > 0 && nanoseconds % 1000000 != 0) {
         struct timespec timeout = {nanoseconds / 1000000000, nanoseconds % 1000000000};

@@ -15,7 +15,7 @@ static void set_option(int fd, int level, int option, int value) {
     setsockopt(fd, level, option, &value, sizeof value);
 }
 
-/// Small messages go at once, and a peer that vanished is noticed.
+/// Disables Nagle's algorithm and enables TCP keepalive to detect dead peers.
 static void configure_tcp(int fd) {
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
     set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
@@ -88,7 +88,8 @@ int grepvine_local_address(int fd, struct grepvine_address *address) {
     return 0;
 }
 
-// Not `recv` and `send`: those take two atomic operations each, to let threads be cancelled.
+// Raw system calls, because libc's `recv` and `send` each spend two atomic operations on supporting
+// thread cancellation.
 int64_t grepvine_receive(int fd, void *bytes, size_t count) {
     ssize_t received;
     do received = syscall(SYS_recvfrom, fd, bytes, count, 0, NULL, NULL);

@@ -10,7 +10,7 @@
 void grepvine_name_thread(const char *name) { pthread_setname_np(pthread_self(), name); }
 
 void grepvine_lower_thread_priority(int steps) {
-    // On Linux each thread has a priority of its own. What is too low is the lowest.
+    // On Linux the nice value is per thread. The kernel clamps values that are out of range.
     id_t thread = (id_t)syscall(SYS_gettid);
     errno = 0;
     int nice = getpriority(PRIO_PROCESS, thread);
@@ -18,7 +18,7 @@ void grepvine_lower_thread_priority(int steps) {
 }
 
 void grepvine_shorten_time_slice(void) {
-    // As the system call takes it; C libraries have declared it only lately.
+    // Layout of `struct sched_attr`, which older C libraries do not declare.
     struct {
         uint32_t size, policy;
         uint64_t flags;
@@ -27,8 +27,8 @@ void grepvine_shorten_time_slice(void) {
         uint64_t runtime, deadline, period;
     } attributes = {
         .size = sizeof attributes,
-        .flags = 8,  // SCHED_FLAG_KEEP_POLICY: whoever started the process may have chosen one
-        .runtime = 100000,  // nanoseconds, the least that it takes
+        .flags = 8,  // SCHED_FLAG_KEEP_POLICY: preserve the inherited policy
+        .runtime = 100000,  // nanoseconds; the minimum that the kernel accepts
     };
     errno = 0;
     attributes.nice = getpriority(PRIO_PROCESS, 0);

@@ -12,7 +12,8 @@ struct grepvine_lua {
     size_t used;
     size_t limit;
     int steps;
-    // Steps that are left, counted in strides, for all coroutines together.
+    // Remaining instruction budget, shared by all coroutines. It is decremented by `stride` at a
+    // time.
     int left;
     grepvine_lua_call call;
     void *context;
@@ -39,38 +40,40 @@ static grepvine_lua *owner(lua_State *state) {
 
 static const int stride = 200;
 
-// A script may catch the error and go on: so it comes again with the next step, until no `pcall` is
-// left around it.
+// Count hook that enforces the instruction limit. A script can catch the error with `pcall`, so the
+// hook then raises it on every instruction until it reaches the top level.
 static void stop(lua_State *state, lua_Debug *debug) {
     (void)debug;
     grepvine_lua *lua = owner(state);
     if (lua->left > 0) lua->left -= stride;
     if (lua->left > 0) return;
     lua_sethook(state, stop, LUA_MASKCOUNT, 1);
-    luaL_error(state, "ERR the script took more than %d steps", lua->steps);
+    luaL_error(state, "ERR script exceeded the limit of %d instructions", lua->steps);
 }
 
-// Hands what stands on the stack to the callback. 1 when it has pushed the text of an error.
+// Passes the arguments on the stack to the Swift callback. Returns 1 if the callback pushed an
+// error message.
 static int ask(lua_State *state) {
     grepvine_lua *lua = owner(state);
     luaL_checkstack(state, 64, "too many arguments");
-    // What the callback pushes must not fail: the bound holds again once it is back.
+    // An allocation failure must not unwind through Swift frames, so the memory limit is lifted
+    // during the callback and checked afterwards.
     size_t limit = lua->limit;
     lua->limit = (size_t)-1;
     int failed = lua->call(lua->context, state, lua_gettop(state));
     lua->limit = limit;
-    if (lua->used > limit) return luaL_error(state, "ERR the script took too much memory");
+    if (lua->used > limit) return luaL_error(state, "ERR script exceeded the memory limit");
     return failed;
 }
 
-// `redis.call` raises errors, `redis.pcall` returns them as a table.
+// Implements `redis.call`, which raises errors, and `redis.pcall`, which returns them as a table.
 static int call(lua_State *state) {
     int count = lua_gettop(state);
-    if (count == 0) return luaL_error(state, "ERR redis.call needs the name of a command");
+    if (count == 0) return luaL_error(state, "ERR redis.call requires a command name");
     for (int index = 1; index <= count; index++) {
         if (!lua_isstring(state, index))
             return luaL_error(state, "ERR arguments of redis.call must be strings or numbers");
-        // As many digits as tell one number from the next, where Lua itself writes fourteen.
+        // Format with 17 significant digits so that the double round-trips; Lua's default is 14.
         if (lua_type(state, index) == LUA_TNUMBER) {
             char digits[40];
             int length = snprintf(digits, sizeof digits, "%.17g", lua_tonumber(state, index));
@@ -86,7 +89,7 @@ static int call(lua_State *state) {
     return 1;
 }
 
-// `redis.error_reply` and `redis.status_reply`: a table with one field.
+// Implements `redis.error_reply` and `redis.status_reply`, which return a table with one field.
 static int reply(lua_State *state) {
     luaL_checkstring(state, 1);
     lua_createtable(state, 0, 1);
@@ -100,15 +103,15 @@ static int ignore(lua_State *state) {
     return 0;
 }
 
-// Takes what a value holds off the bytes that are left, as often as it is found: tables may hold
-// one another, and a library that writes them down asks neither how long that takes nor how much it
-// is.
+// Subtracts the estimated encoded size of a value from `*left`, and raises an error if the value is
+// too large or too deep. A table counts once per reference: tables can be shared or cyclic, and the
+// encoders limit neither their time nor their output.
 static void measure(lua_State *state, int index, size_t *left, int depth) {
     size_t size = lua_type(state, index) == LUA_TSTRING ? lua_objlen(state, index) + 8 : 32;
-    if (size > *left || depth > 200) luaL_error(state, "ERR the value is too large or too deep");
+    if (size > *left || depth > 200) luaL_error(state, "ERR value exceeds the size or nesting limit");
     *left -= size;
     if (lua_type(state, index) != LUA_TTABLE) return;
-    luaL_checkstack(state, 4, "the value is too deep");
+    luaL_checkstack(state, 4, "value is nested too deeply");
     lua_pushnil(state);
     while (lua_next(state, index)) {
         int top = lua_gettop(state);
@@ -123,7 +126,8 @@ static void measure_all(lua_State *state) {
     for (int index = 1; index <= lua_gettop(state); index++) measure(state, index, &left, 0);
 }
 
-// A function of a library that the caller has: it gets the name, then whatever the script gave.
+// Calls a library function that is implemented in Swift. The callback receives the function's name,
+// then the script's arguments.
 static int library(lua_State *state) {
     measure_all(state);
     lua_pushvalue(state, lua_upvalueindex(1));
@@ -132,7 +136,8 @@ static int library(lua_State *state) {
     return ask(state) ? lua_error(state) : lua_gettop(state) - count;
 }
 
-// `cjson.encode`, which ends the process when memory runs out.
+// Wraps `cjson.encode` with a size check, because cjson aborts the process when it runs out of
+// memory.
 static int encode(lua_State *state) {
     measure_all(state);
     lua_pushvalue(state, lua_upvalueindex(1));
@@ -141,22 +146,23 @@ static int encode(lua_State *state) {
     return 1;
 }
 
-// The processor time of this process in seconds: all of `os` that a script may have.
+// Implements `os.clock`, the only `os` function available to scripts: process CPU time in seconds.
 static int seconds(lua_State *state) {
     lua_pushnumber(state, (lua_Number)clock() / CLOCKS_PER_SEC);
     return 1;
 }
 
-// The function that a text means. Lua does not check bytecode, which begins with an escape.
+// Compiles source text into a function. Bytecode, which starts with ESC, is rejected because Lua
+// does not verify it.
 static int compile(lua_State *state, const char *text, size_t length, const char *name) {
     if (length > 0 && text[0] == '\x1b') {
-        lua_pushliteral(state, "ERR a script is text");
+        lua_pushliteral(state, "ERR loading Lua bytecode is not allowed");
         return 1;
     }
     return luaL_loadbuffer(state, text, length, name);
 }
 
-// `loadstring`: a function, or nil and what is wrong with the text.
+// Implements `loadstring`. Returns the compiled function, or nil and an error message.
 static int load_string(lua_State *state) {
     size_t length;
     const char *text = luaL_checklstring(state, 1, &length);
@@ -182,7 +188,8 @@ static int prepare(lua_State *state) {
     open_library(state, luaopen_table, LUA_TABLIBNAME);
     open_library(state, luaopen_string, LUA_STRLIBNAME);
     open_library(state, luaopen_math, LUA_MATHLIBNAME);
-    // These read files, run bytecode, or reach into other functions.
+    // Remove the globals that could escape the sandbox: they read files, run bytecode or modify
+    // other functions.
     static const char *const unsafe[] = {
         "dofile", "loadfile", "load", "print", "getfenv", "setfenv",
         "collectgarbage", "gcinfo", "newproxy", "module", "require", NULL};
@@ -210,8 +217,8 @@ static int prepare(lua_State *state) {
     add(state, "log", ignore);
     lua_pushliteral(state, " sha1hex");
     add(state, "sha1hex", library);
-    // These change nothing here: what a script writes goes to all owners, and its replies have the
-    // shapes of RESP 2.
+    // These functions are no-ops: a script's writes always go to all replicas, and scripts always
+    // see RESP2 replies.
     static const char *const ignored[] = {
         "replicate_commands", "set_repl", "setresp", "breakpoint", "debug", NULL};
     for (const char *const *name = ignored; *name; name++) {
@@ -238,7 +245,7 @@ static int prepare(lua_State *state) {
     lua_call(state, 0, 1);
     lua_getfield(state, -1, "encode");
     add(state, "encode", encode);
-    // With these a script could lift the bounds on depth and length.
+    // Remove the functions that would let a script raise cjson's depth and length limits.
     static const char *const bounds[] = {
         "new", "encode_max_depth", "decode_max_depth", "encode_sparse_array", NULL};
     for (const char *const *name = bounds; *name; name++) {
@@ -284,7 +291,7 @@ void grepvine_lua_close(grepvine_lua *lua) {
 
 lua_State *grepvine_lua_state(grepvine_lua *lua) { return lua->state; }
 
-// Scripts may begin with a line for Redis, such as `#!lua flags=no-writes`.
+// Compiles a script, skipping a Redis shebang line such as `#!lua flags=no-writes`.
 static int load_script(lua_State *state, const char *text, size_t length) {
     size_t start = 0;
     if (length > 1 && text[0] == '#' && text[1] == '!')
@@ -303,7 +310,7 @@ int grepvine_lua_run(grepvine_lua *lua, const char *text, size_t length) {
     int failed = load_script(state, text, length);
     if (!failed) failed = lua_pcall(state, 0, 1, 0);
     lua_sethook(state, NULL, 0, 0);
-    // Whoever reads the result may make strings of it.
+    // Lift the memory limit, because the caller may allocate strings while it reads the result.
     lua->limit = (size_t)-1;
     return failed != 0;
 }

@@ -1,10 +1,11 @@
-// Two small libraries that scripts for Redis know: `bit`, which is BitOp's, and `struct`.
+// The `bit` (Lua BitOp) and `struct` libraries that Redis provides to scripts.
 #include "numbers.h"
 #include <lauxlib.h>
 #include <stdint.h>
 #include <string.h>
 
-// Numbers count modulo 2^32. The sum has their last 32 bits where a double keeps its own.
+// Converts an argument to an integer modulo 2^32. Adding 2^52 + 2^51 moves the integer part into
+// the low bits of the double's mantissa.
 static uint32_t word(lua_State *state, int index) {
     double sum = luaL_checknumber(state, index) + 6755399441055744.0;
     uint64_t bits;
@@ -61,7 +62,8 @@ static int ror(lua_State *state) {
     return answer(state, bits >> count | bits << (-count & 31));
 }
 
-// Eight digits, or as many as the second argument says; in capitals when that is negative.
+// Implements `bit.tohex`. The second argument is the number of digits (default 8); a negative
+// number selects upper case.
 static int tohex(lua_State *state) {
     uint32_t bits = word(state, 1);
     int32_t count = lua_isnone(state, 2) ? 8 : (int32_t)word(state, 2);
@@ -73,13 +75,13 @@ static int tohex(lua_State *state) {
     return 1;
 }
 
-// One value of a format of `struct`.
+// One field of a `struct` format string.
 struct item {
-    // 'i' and 'u' for integers, 'f' for fractions, 's' and 'c' for text, 'x' for a byte of
-    // padding; 0 at the end.
+    // 'i' or 'u' for an integer, 'f' for a float, 's' or 'c' for a string, 'x' for a padding byte,
+    // and 0 at the end of the format.
     char kind;
     size_t size;
-    // Bytes before it, so that it lies at a multiple of its size.
+    // Number of padding bytes that precede the field to align it.
     size_t padding;
 };
 
@@ -91,13 +93,13 @@ struct format {
 
 static const size_t longest = 1 << 20;
 
-// The number behind a letter.
+// Parses the number that follows a format letter. Returns `otherwise` if there is none.
 static size_t number(lua_State *state, struct format *format, size_t otherwise) {
     if (*format->rest < '0' || *format->rest > '9') return otherwise;
     size_t number = 0;
     while (*format->rest >= '0' && *format->rest <= '9') {
         number = number * 10 + (size_t)(*format->rest++ - '0');
-        if (number > longest) luaL_error(state, "a size in the format is too large");
+        if (number > longest) luaL_error(state, "size in format string is too large");
     }
     return number;
 }
@@ -132,9 +134,9 @@ static struct item next(lua_State *state, struct format *format, size_t position
         case 'c': item.kind = 'c'; item.size = number(state, format, 1); return item;
         default: luaL_error(state, "invalid format option '%c'", letter);
         }
-        if (item.size == 0 || item.size > 8) luaL_error(state, "an integer has 1 to 8 bytes");
+        if (item.size == 0 || item.size > 8) luaL_error(state, "integer size must be between 1 and 8 bytes");
         size_t multiple = item.size < format->alignment ? item.size : format->alignment;
-        // As Redis does it, which means little for integers of three bytes.
+        // Same formula as in Redis. It aligns correctly only if the size is a power of two.
         item.padding = (multiple - (position & (multiple - 1))) & (multiple - 1);
         return item;
     }
@@ -145,7 +147,7 @@ static struct format begin(lua_State *state) {
     return format;
 }
 
-// The bits of a number as the format wants them.
+// Returns the bit pattern of a numeric argument in the representation that `item` specifies.
 static uint64_t bits_of(lua_State *state, int index, struct item item) {
     double value = luaL_checknumber(state, index);
     uint64_t bits = 0;
@@ -218,13 +220,14 @@ static int pack(lua_State *state) {
     return 1;
 }
 
-// What was packed, and behind it where the rest of the text begins.
+// Implements `struct.unpack`. Returns the decoded values, followed by the position of the first
+// unread byte.
 static int unpack(lua_State *state) {
     struct format format = begin(state);
     size_t length;
     const char *text = luaL_checklstring(state, 2, &length);
     double first = luaL_optnumber(state, 3, 1);
-    if (!(first >= 1 && first <= (double)length + 1)) return luaL_error(state, "offset is outside");
+    if (!(first >= 1 && first <= (double)length + 1)) return luaL_error(state, "offset is out of range");
     size_t position = (size_t)first - 1;
     int top = lua_gettop(state);
     for (;;) {

@@ -1,5 +1,5 @@
 #pragma once
 #include <lua.h>
 
-// Adds the globals `bit` and `struct`.
+// Registers the `bit` and `struct` libraries as globals.
 void grepvine_lua_open_numbers(lua_State *state);

@@ -1,14 +1,14 @@
-// Some of OpenSSL's calls are macros, and those with five out-parameters read badly in Swift.
+// Wrappers for OpenSSL calls that are macros or are awkward to call from Swift.
 #pragma once
 #include <openssl/evp.h>
 #include <openssl/rand.h>
 
-/// SHA-256 of `count` bytes into `digest` (32 bytes); 1 on success.
+/// Writes the SHA-256 of `count` bytes to `digest` (32 bytes). Returns 1 on success.
 static inline int grepvine_sha256(const void *bytes, size_t count, unsigned char *digest) {
     return EVP_Digest(bytes, count, digest, 0, EVP_sha256(), 0);
 }
 
-/// A context for AES-256-GCM with its key schedule, to be used for many messages; 0 on failure.
+/// Creates a reusable AES-256-GCM context with its key schedule. Returns null on failure.
 static inline EVP_CIPHER_CTX *grepvine_gcm_create(const unsigned char *key, int encrypts) {
     EVP_CIPHER_CTX *context = EVP_CIPHER_CTX_new();
     if (context && EVP_CipherInit_ex(context, EVP_aes_256_gcm(), 0, key, 0, encrypts) == 1) {
@@ -20,7 +20,7 @@ static inline EVP_CIPHER_CTX *grepvine_gcm_create(const unsigned char *key, int 
 
 static inline void grepvine_gcm_free(EVP_CIPHER_CTX *context) { EVP_CIPHER_CTX_free(context); }
 
-/// Encrypts `count` bytes in place and writes 16 bytes of tag; 1 on success.
+/// Encrypts `count` bytes in place and writes a 16-byte authentication tag. Returns 1 on success.
 static inline int grepvine_gcm_encrypt(
     EVP_CIPHER_CTX *context, const unsigned char *nonce, const unsigned char *aad, int aad_count,
     unsigned char *body, int count, unsigned char *tag) {
@@ -32,7 +32,8 @@ static inline int grepvine_gcm_encrypt(
         && EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_GCM_GET_TAG, 16, tag) == 1;
 }
 
-/// Decrypts `count` bytes in place; 1 only if they and `clear` are what was sealed.
+/// Decrypts `count` bytes in place. Returns 1 only if `tag` authenticates both the ciphertext and
+/// the associated data in `clear`.
 static inline int grepvine_gcm_decrypt(
     EVP_CIPHER_CTX *context, const unsigned char *nonce, const unsigned char *aad, int aad_count,
     unsigned char *body, int count, const unsigned char *tag) {

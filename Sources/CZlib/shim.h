@@ -1,4 +1,4 @@
-// zlib's initialisers are macros that check the version: Swift needs functions.
+// Function wrappers for zlib's initialisers, which are macros that Swift cannot import.
 #pragma once
 #include <string.h>
 #include <zlib.h>

@@ -1,22 +1,29 @@
 public import GrepvineDistCore
 package import GrepvineTransport
 
-/// Questions about the cluster itself.
+/// Cluster inspection and administration.
 extension Client {
-    /// Who owns what, as some node has it now.
+    /// Fetches the current topology (members and partition owners) from any node.
     package func topology(timeout: Duration? = nil) async throws(Failure) -> Topology {
         try await ask(.topology, at: nil, timeout: timeout)
     }
 
-    /// What one node believes about every member: `address`, or some node when it is nil.
+    /// Returns the cluster's members as one node sees them. Membership spreads by gossip, so nodes
+    /// may briefly disagree.
+    ///
+    /// - Parameters:
+    ///   - address: The RPC address of the node to query, or nil for any node.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The members that the node knows, with their states.
+    /// - Throws: `unreachable` if the node cannot be reached, or `timedOut`.
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> [GrepvineMember] {
         try await ask(.members, at: address, timeout: timeout)
     }
 
-    /// Where a key lives and how a node would serve it: the node at `address`, or an owner of the
-    /// key when it is nil.
+    /// Returns the placement of a key and how a node would serve it. Queries the node at `address`,
+    /// or an owner of the key if it is nil.
     package func explain(
         _ key: Key, at address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> Explanation {
@@ -25,24 +32,24 @@ extension Client {
         return try await ask(.explanation(of: key), of: target, timeout: timeout)
     }
 
-    /// Every setting of a running node with its origin: the node at `address`, or some node when
-    /// it is nil.
+    /// Returns the settings of a running node, each with its origin. Queries the node at `address`,
+    /// or any node if it is nil.
     package func settings(
         of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> [SettingValue] {
         try await ask(.settings, at: address, timeout: timeout)
     }
 
-    /// Which gossip keys each node holds, as the node at `address` could find out, or some node
-    /// when it is nil.
+    /// Lists the gossip encryption keys of every node, as collected by the node at `address`, or by
+    /// any node if it is nil.
     package func keyring(
         of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> KeyringReport {
         try await ask(.keyring(.list), at: address, timeout: timeout)
     }
 
-    /// How the replicas of one node compare with those of other owners, and, if asked for, whether
-    /// it should compare now: the node at `address`, or some node when it is nil.
+    /// Returns a node's anti-entropy status and, if `request` says so, starts a repair. Queries the
+    /// node at `address`, or any node if it is nil.
     package func repair(
         _ request: RepairRequest = RepairRequest(), of address: Address? = nil,
         timeout: Duration? = nil
@@ -50,28 +57,28 @@ extension Client {
         try await ask(.repair(request), at: address, timeout: timeout)
     }
 
-    /// How one node is doing: the node at `address`, or some node when it is nil.
+    /// Returns the health of the node at `address`, or of any node if it is nil.
     package func condition(
         of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> NodeCondition {
         try await ask(.condition, at: address, timeout: timeout)
     }
 
-    /// Disturbs the traffic of one node with its peers, or shows how it is disturbed: the node at
-    /// `address`, or some node when it is nil. It must have been started for that.
+    /// Sets or shows the faults injected into a node's peer traffic. Queries the node at `address`,
+    /// or any node if it is nil. The node must run with `--enable-chaos`.
     package func chaos(
         _ request: ChaosRequest = .show, of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> ChaosReport {
         try await ask(.chaos(request), at: address, timeout: timeout)
     }
 
-    /// Changes the gossip keys of the whole cluster.
+    /// Changes the gossip keyring of the whole cluster.
     ///
     /// - Parameters:
-    ///   - present: a key that the cluster holds now. It proves that the caller may do this, and
-    ///     what is said travels sealed under it.
-    ///   - added: the key that the change adds.
-    ///   - cluster: the cluster's name, which the change is bound to.
+    ///   - currentKey: A key in the cluster's keyring. It authorises the change and encrypts the
+    ///     request.
+    ///   - newKey: The key to add, if the change adds one.
+    ///   - cluster: The cluster name. The request is valid only for that cluster.
     package func change(
         keyring change: KeyringChange, adding added: SecretKey? = nil, with present: SecretKey,
         cluster: String, of address: Address? = nil, timeout: Duration? = nil

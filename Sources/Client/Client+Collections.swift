@@ -1,11 +1,12 @@
 import GrepvineDistCore
 
 /// Reads of chunked collections. A read of the key returns only the collection's root, which the
-/// client cannot parse; a node turns it into pages of elements (docs/decisions/0057).
+/// client cannot parse; a node turns it into pages of elements (decision 0057).
 extension Client {
     private static let maxAttempts = 5
 
-    /// The entry with all elements if it is the root of a collection; any other entry unchanged.
+    /// Returns the complete collection if `entry` is the root of one, and any other entry
+    /// unchanged.
     func reassembled(
         _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
     ) async throws(Failure) -> Entry? {
@@ -26,7 +27,8 @@ extension Client {
                 + " \(Self.maxAttempts) attempts to read it")
     }
 
-    /// Joins all pages of `root`, or of the current root if it is nil. Nil if a chunk is missing.
+    /// Concatenates all pages of `root`, or of the current root if it is nil. Returns nil if a
+    /// chunk is missing.
     private func readPages(
         of key: Key, root: Entry?, _ timeout: Duration?
     ) async throws(Failure) -> Entry? {

@@ -6,11 +6,18 @@ public import GrepvineDistCore
     public import Foundation
 #endif
 
-/// Values of Swift types, as JSON.
+/// Reading and writing `Codable` values as JSON.
 extension Client {
-    /// Decodes the value of a key; nil when there is none.
+    /// Reads a key and decodes its value as JSON, using the configuration's `jsonDecoder`.
     ///
-    /// - Throws: `badValue` when the value is not JSON of that type.
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - type: The type to decode.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The decoded value, or nil if the key does not exist or has expired.
+    /// - Throws: `badValue` if the value cannot be decoded as `type`, or any failure of
+    ///   `get(_:consistency:atLeast:timeout:)`.
     public func get<Value: Decodable>(
         _ key: GrepvineKey, as type: Value.Type, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
@@ -20,12 +27,18 @@ extension Client {
         do {
             return try configuration.jsonDecoder().decode(type, from: Data(entry.value))
         } catch {
-            throw Failure(.badValue, "the value of \(key) is no JSON of \(type): \(error)")
+            throw Failure(.badValue, "cannot decode the value of \(key) as \(type): \(error)")
         }
     }
 
-    /// Writes a value as JSON; unless the configuration says otherwise with sorted keys, so that
-    /// equal values are equal bytes.
+    /// Encodes a value as JSON and writes it with content type `json`.
+    ///
+    /// The configuration's `jsonEncoder` is used. By default it sorts object keys, so equal values
+    /// produce equal bytes. The other parameters are those of
+    /// `set(_:_:contentType:expiration:consistency:retrying:timeout:)`.
+    ///
+    /// - Returns: A receipt with the version of the write and the number of acknowledgements.
+    /// - Throws: `badValue` if the value cannot be encoded, or any failure of a write.
     @discardableResult
     public func set(
         _ key: GrepvineKey, json value: some Encodable, expiration: GrepvineExpiration = .never,
@@ -36,7 +49,7 @@ extension Client {
         do {
             bytes = Array(try configuration.jsonEncoder().encode(value))
         } catch {
-            throw Failure(.badValue, "\(Swift.type(of: value)) has no JSON: \(error)")
+            throw Failure(.badValue, "cannot encode \(Swift.type(of: value)) as JSON: \(error)")
         }
         return try await set(
             key, bytes, contentType: .json, expiration: expiration, consistency: consistency,
@@ -45,7 +58,7 @@ extension Client {
 }
 
 extension ClientConfiguration {
-    /// Keys are sorted, dates are numbers.
+    /// Creates the default JSON encoder, which sorts object keys and encodes dates as numbers.
     public static let plainEncoder: @Sendable () -> JSONEncoder = {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
@@ -54,13 +67,14 @@ extension ClientConfiguration {
 }
 
 extension WallTime {
-    /// The time of this machine's clock.
+    /// The current time according to this machine's wall clock.
     public static var now: GrepvineTime { WallTime(Date()) }
 
-    /// To the millisecond.
+    /// Creates a time from a `Date`, rounded to the nearest millisecond.
     public init(_ date: Date) {
         self.init(milliseconds: Int64((date.timeIntervalSince1970 * 1000).rounded()))
     }
 
+    /// This time as a `Date`.
     public var date: Date { Date(timeIntervalSince1970: Double(milliseconds) / 1000) }
 }

@@ -1,15 +1,21 @@
 public import GrepvineDistCore
 import GrepvineTransport
 
-/// What reads a key and writes it in one step, whoever else does so at the same time (C1). It needs
-/// a majority of the key's owners.
+/// Atomic read-modify-write commands on one key. Each needs a majority of the key's owners.
 extension Client {
-    /// Adds to the number that a key holds as decimal text, which is 0 where there is no value. The
-    /// value keeps its lifetime.
+    /// Atomically adds to the integer stored at a key, like Redis's `INCRBY`.
     ///
-    /// - Returns: the sum.
-    /// - Throws: `badRequest` when the value is no whole number; a failure whose `isDefinite` is
-    ///   false when the step may have been counted.
+    /// The value is stored as decimal text, and a missing key counts as 0. The key keeps its TTL. A
+    /// majority of the key's owners must be reachable.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - amount: The amount to add; may be negative.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The value after the increment.
+    /// - Throws: `badRequest` if the value is not a 64-bit integer or the result would overflow. If
+    ///   a failure's `isDefinite` is false, the increment may have been applied, and a retry may
+    ///   apply it twice.
     @discardableResult
     public func increment(
         _ key: GrepvineKey, by step: Int64 = 1, timeout: Duration? = nil
@@ -19,17 +25,26 @@ extension Client {
         return sum
     }
 
-    /// Changes a value. `change` gets what there is, nil for no value, and returns what is to be
-    /// there, nil for no value. When somebody else has written in between, it begins anew: `change`
-    /// may run several times, and only its last result is written.
+    /// Atomically replaces the value of a key with the result of a closure, using compare-and-set.
     ///
-    /// ```swift
-    /// try await client.update("visitors") { entry in
-    ///     Array(((entry?.text ?? "") + "Ada\n").utf8)
-    /// }
-    /// ```
+    /// If another client writes the key between the read and the write, the update is retried.
+    /// `transform` may therefore run several times, and only its last result is written. The key
+    /// keeps its TTL. A majority of the key's owners must be reachable.
     ///
-    /// - Parameter attempts: how often to try before it fails as `conflict`.
+    ///     try await client.update("visitors") { entry in
+    ///         Array(((entry?.text ?? "") + "Ada\n").utf8)
+    ///     }
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - maxAttempts: The maximum number of compare-and-set attempts.
+    ///   - timeout: The time limit for each read and each write, or nil for the configuration's
+    ///     `timeout`.
+    ///   - transform: Receives the current entry, or nil if the key does not exist. Returns the new
+    ///     value, or nil to delete the key.
+    /// - Throws: The error thrown by `transform`, or a `GrepvineFailure`: `conflict` if every
+    ///   attempt lost to a concurrent write. If a failure's `isDefinite` is false, the update may
+    ///   have been applied.
     public func update(
         _ key: GrepvineKey, attempts: Int = 100, timeout: Duration? = nil,
         _ change: (GrepvineEntry?) throws -> [UInt8]?
@@ -45,20 +60,27 @@ extension Client {
                 on: key, timeout)
             if reply != .null { return }
         }
-        throw Failure(.conflict, "others wrote the key \(attempts) times; nothing was written")
+        throw Failure(.conflict, "the key was modified concurrently in each of \(attempts) attempts; nothing"
+            + " was written")
     }
 
-    /// Runs `body` while nobody else holds the lease of this name, and lets go of it afterwards. It
-    /// is kept alive as long as `body` runs. When it is lost all the same, because this process
-    /// stood still or no majority could be reached, `body` is cancelled.
+    /// Acquires a lease (a distributed lock with a TTL), runs `body`, and releases the lease.
     ///
-    /// Hand the lease's `token` to whatever `body` writes to: later leases have higher tokens, so
-    /// it can refuse those who do not know yet that they have lost theirs.
+    /// The lease is renewed every third of `ttl` while `body` runs. If a renewal fails, for example
+    /// because the process was paused or a majority of owners is unreachable, `body` is cancelled.
+    ///
+    /// A holder can lose the lease before it notices. Pass the lease's fencing `token` to every
+    /// system that `body` writes to, so that the system can reject writes with an older token.
     ///
     /// - Parameters:
-    ///   - lasting: how long the lease outlives a holder that has died.
-    ///   - waiting: how long to wait for other holders.
-    /// - Throws: `conflict` when others held it all the time, or when it was lost.
+    ///   - name: The key that stores the lease.
+    ///   - ttl: How long the lease lasts without renewal, for example after its holder crashes.
+    ///   - acquireTimeout: How long to wait while another client holds the lease.
+    ///   - body: The work to do while holding the lease.
+    /// - Returns: The result of `body`.
+    /// - Throws: The error thrown by `body`, `CancellationError`, or a `GrepvineFailure`:
+    ///   `conflict` if the lease was not acquired in time or was lost, or the failure of a request
+    ///   to acquire or renew it.
     public func withLease<Value: Sendable>(
         _ name: GrepvineKey, lasting: Duration = .seconds(30), waiting: Duration = .seconds(60),
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
@@ -71,12 +93,12 @@ extension Client {
         } catch {
             result = .failure(error)
         }
-        // Also when this task was cancelled.
+        // An unstructured task releases the lease even if the current task was cancelled.
         await Task { _ = try? await operate(Operation("delifeq", holder), on: name, nil) }.value
         return try result.get()
     }
 
-    /// Runs `body` and keeps the lease alive meanwhile.
+    /// Runs `body` while renewing the lease. A failed renewal cancels `body`.
     private func run<Value: Sendable>(
         _ lease: GrepvineLease, _ holder: String, _ lasting: Duration,
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
@@ -105,7 +127,7 @@ extension Client {
                 Operation("set", holder, "NX", "PX", milliseconds), on: name, nil)
             if reply == .ok { return GrepvineLease(name: name, token: version) }
             guard SystemClock.instant() + pause < deadline else {
-                throw Failure(.conflict, "somebody else holds the lease \(name)")
+                throw Failure(.conflict, "lease \(name) is held by another client")
             }
             try await Task.sleep(for: pause)
             pause = min(pause * 2, .milliseconds(500))
@@ -116,7 +138,7 @@ extension Client {
         let (reply, _) = try await operate(
             Operation("set", holder, "IFEQ", holder, "PX", "\(lasting.wholeMilliseconds)"),
             on: name, nil)
-        guard reply == .ok else { throw Failure(.conflict, "the lease \(name) was lost") }
+        guard reply == .ok else { throw Failure(.conflict, "lease \(name) was lost before it could be renewed") }
     }
 
     @discardableResult
@@ -131,9 +153,10 @@ extension Client {
     }
 }
 
-/// The right to do something that only one may do at a time.
+/// A distributed lock with a TTL, held for the duration of `GrepvineClient.withLease`.
 public struct GrepvineLease: Hashable, Sendable {
+    /// The key that stores the lease.
     public let name: GrepvineKey
-    /// Higher than that of every earlier lease of this name.
+    /// The fencing token, which is greater than that of every earlier lease with this name.
     public let token: GrepvineVersion
 }

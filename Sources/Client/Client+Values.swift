@@ -1,16 +1,24 @@
 public import GrepvineDistCore
 import GrepvineTransport
 
-/// Keys and values. Each call takes a consistency (nil: the configuration's, or else the node's
-/// own default) and a timeout (nil: the configuration's).
+/// Reads, writes, deletes and expiry. A nil consistency level means the configuration's level, or
+/// the node's default if that is nil too. A nil timeout means the configuration's.
 extension Client {
-    /// The value of a key; nil when there is none, or when it has expired.
+    /// Reads the value of a key, like Redis's `GET`.
     ///
-    /// - Parameter atLeast: a version of the key that was seen, or that a receipt named: nothing
-    ///   older is answered, whatever the level (R4). `session()` keeps track of them.
-    /// - Throws: `unavailable` when fewer owners are alive than the level needs, `unreachable` when
-    ///   no node is, `stale` when no owner that answers has `atLeast`, `timedOut`, or another
-    ///   failure whose message says what to do.
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - atLeast: The minimum version to return, taken from an earlier entry or write receipt for
+    ///     this key. It applies at every consistency level. A `GrepvineSession` tracks these
+    ///     versions automatically.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The value with its version and expiry, or nil if the key does not exist or has
+    ///   expired.
+    /// - Throws: A `GrepvineFailure`. Common codes are `unavailable` (too few owners are up for the
+    ///   consistency level), `unreachable` (no node can be reached), `stale` (no responding owner
+    ///   has version `atLeast`), `timedOut` and `overloaded`. An empty key fails with `badRequest`,
+    ///   and an oversized one with `tooLarge`.
     public func get(
         _ key: GrepvineKey, consistency: GrepvineConsistency? = nil,
         atLeast: GrepvineVersion? = nil,
@@ -23,20 +31,26 @@ extension Client {
         return try await reassembled(entry, of: key, consistency, timeout)
     }
 
-    /// The values of several keys; those without one are left out. They are asked for all at once,
-    /// and each by itself: it is no snapshot.
+    /// Reads several keys concurrently. Each key is read independently, so the result is not a
+    /// snapshot.
     ///
-    /// - Throws: as `get` does, when any of them cannot be read.
+    /// - Parameters:
+    ///   - keys: The keys to read. Duplicates are read once.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`.
+    ///     Reassembling a chunked collection can take additional time.
+    /// - Returns: The entries by key. Missing and expired keys are omitted.
+    /// - Throws: The first failure of any read; see `get(_:consistency:atLeast:timeout:)`.
     public func get(
         _ keys: some Sequence<GrepvineKey>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> [GrepvineKey: GrepvineEntry] {
         let wait = timeout ?? configuration.timeout
         let deadline = SystemClock.instant() + wait
-        // So many at a time that there is room for other calls.
+        // Use at most a quarter of `maxInFlight`, to leave capacity for other calls.
         let most = max(1, configuration.maxInFlight / 4)
         var entries: [Key: Entry] = [:]
-        var calls: [(key: Key, question: Question<Entry?>, call: Call)] = []
+        var calls: [(key: Key, typedRequest: Question<Entry?>, call: Call)] = []
         var rest = Array(Set(keys))[...]
         do throws(Failure) {
             while !rest.isEmpty || !calls.isEmpty {
@@ -62,18 +76,24 @@ extension Client {
         return entries
     }
 
-    /// Writes a value, whatever was there before.
+    /// Writes a value and replaces any existing one, like Redis's `SET`.
     ///
     /// - Parameters:
-    ///   - value: up to the node's `max-value-size`.
-    ///   - contentType: how people and tools may read the bytes; nodes do not interpret them.
-    ///   - expiration: `.never`, `.keep` as it was, `.at` a time, or `.after` a duration, which
-    ///     counts on the clocks of the cluster.
-    ///   - retrying: the `version` of a failure of the same write, to write it once whatever
-    ///     happened before: with the same value and expiration, and never over something newer.
-    ///     When that may have come first, it fails as `conflict`.
-    /// - Throws: a failure whose `isDefinite` is false when the write may have happened (W4); its
-    ///   `version`, when there is one, says what to retry.
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - value: The value, at most the node's `max-value-size` bytes.
+    ///   - contentType: The format of the value, stored with it for readers and tools.
+    ///   - expiration: `.never`, `.keep` to retain the current expiry, `.at` a time, or `.after` a
+    ///     duration measured on the cluster's clock.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - version: To retry a write that may have been applied, the `version` of its failure. Pass
+    ///     the same value and expiration. The write then takes effect at most once and never
+    ///     overwrites a newer one; it fails with `conflict` if a newer write may have come first.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt with the version of the write and the number of acknowledgements.
+    /// - Throws: A `GrepvineFailure`. Common codes are `unavailable` (too few owners are up for the
+    ///   consistency level), `unreachable`, `timedOut`, `overloaded` and `tooLarge`. If
+    ///   `isDefinite` is false, the write may have been applied; pass the failure's `version`, if
+    ///   it has one, as `retrying`.
     @discardableResult
     public func set(
         _ key: GrepvineKey, _ value: [UInt8], contentType: GrepvineContentType = .bytes,
@@ -87,7 +107,10 @@ extension Client {
             timeout)
     }
 
-    /// Writes text as UTF-8.
+    /// Writes a string as UTF-8 with content type `text`.
+    ///
+    /// The other parameters, the result and the failures are those of
+    /// `set(_:_:contentType:expiration:consistency:retrying:timeout:)`.
     @discardableResult
     public func set(
         _ key: GrepvineKey, _ text: String, expiration: GrepvineExpiration = .never,
@@ -99,8 +122,16 @@ extension Client {
             consistency: consistency, retrying: version, timeout: timeout)
     }
 
-    /// Deletes a key. The receipt's `existed` says whether there was a value. `retrying` is as for
-    /// `set`.
+    /// Deletes a key, like Redis's `DEL`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - version: To retry a delete that may have been applied, the `version` of its failure.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the key may have been
+    ///   deleted.
     @discardableResult
     public func delete(
         _ key: GrepvineKey, consistency: GrepvineConsistency? = nil,
@@ -112,8 +143,16 @@ extension Client {
         return try await write(.delete(key, level, retrying: version), key, timeout)
     }
 
-    /// Lets a value expire some time from now, by the clocks of the cluster. The receipt's
-    /// `existed` says whether there was a value.
+    /// Sets the time to live of a key, like Redis's `PEXPIRE`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - time: The time to live, measured on the cluster's clock.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the expiry may have been
+    ///   changed.
     @discardableResult
     public func expire(
         _ key: GrepvineKey, after time: Duration, consistency: GrepvineConsistency? = nil,
@@ -122,7 +161,16 @@ extension Client {
         try await change(key, .after(time), consistency, timeout)
     }
 
-    /// Lets a value expire at a time.
+    /// Sets the time at which a key expires, like Redis's `PEXPIREAT`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - time: The wall-clock time of expiry, with millisecond precision.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the expiry may have been
+    ///   changed.
     @discardableResult
     public func expire(
         _ key: GrepvineKey, at time: GrepvineTime, consistency: GrepvineConsistency? = nil,
@@ -131,7 +179,15 @@ extension Client {
         try await change(key, .at(time), consistency, timeout)
     }
 
-    /// Lets a value stay until it is deleted.
+    /// Removes the expiry of a key, like Redis's `PERSIST`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the expiry may have been
+    ///   removed.
     @discardableResult
     public func persist(
         _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
@@ -139,7 +195,15 @@ extension Client {
         try await change(key, .never, consistency, timeout)
     }
 
-    /// How long a value will stay, by the clocks of the cluster.
+    /// Returns the remaining time to live of a key, like Redis's `PTTL`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The time left on the cluster's clock, `.unlimited` if the key has no expiry, or
+    ///   `.absent` if it does not exist.
+    /// - Throws: The same failures as `get`.
     public func ttl(
         _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineTimeToLive {
@@ -178,16 +242,17 @@ extension Client {
     }
 }
 
-/// How long a value will stay.
+/// The remaining time to live of a key, as returned by `GrepvineClient.ttl`.
 public enum GrepvineTimeToLive: Hashable, Sendable {
-    /// There is no value.
+    /// The key does not exist or has expired.
     case absent
-    /// The value does not expire.
+    /// The key exists and has no expiry.
     case unlimited
+    /// The key expires after this duration, which is never negative.
     case remaining(Duration)
 }
 
 extension Entry {
-    /// The value as UTF-8; nil when it is not.
+    /// The value decoded as UTF-8, or nil if it is not valid UTF-8.
     public var text: String? { String(validating: value, as: UTF8.self) }
 }

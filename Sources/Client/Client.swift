@@ -1,11 +1,13 @@
 public import GrepvineDistCore
 import GrepvineTransport
 
-/// Talks to a Grepvine cluster: straight to the owners of each key, over one connection per node
-/// that all calls share.
+/// A client for a Grepvine cluster.
 ///
-/// A client works while it runs. `withClient` runs one for a closure; a service calls `start()`,
-/// hands the client out, and keeps `run()` in one of its tasks:
+/// The client sends each request directly to the owners of its key. It keeps one connection per
+/// node, shared by all calls, and is safe to use from concurrent tasks.
+///
+/// The client must be running before it is used. `withClient` runs one for the duration of a
+/// closure. A long-lived service calls `start()`, shares the client, and awaits `run()` in a task:
 ///
 ///     let seed = GrepvineAddress(host: "10.0.0.1", port: 7946)
 ///     let client = GrepvineClient(GrepvineClientConfiguration(seeds: [seed]))
@@ -15,24 +17,31 @@ import GrepvineTransport
 ///         …
 ///     }
 ///
-/// Every call has a timeout and ends at once when its task is cancelled, without harm to others.
-/// Reads are tried again on other nodes; a write only when it certainly did not happen (W4).
+/// Every call has a timeout. Cancelling a task fails its call promptly with `cancelled` and does
+/// not affect other calls. Reads are retried on other nodes; a write is retried only if it cannot
+/// take effect twice.
 public final class GrepvineClient: Sendable {
+    /// The configuration that the client was created with.
     public let configuration: GrepvineClientConfiguration
     private let lifetime = Lifetime()
 
+    /// Creates a client that is not running yet. Call `start()` or `run()` before using it.
     public init(_ configuration: GrepvineClientConfiguration) { self.configuration = configuration }
 
     deinit { lifetime.stop() }
 
-    /// Begins to run. It connects to nothing before the first call.
+    /// Starts the client's I/O thread and returns immediately. Connections are opened on first use.
     ///
-    /// - Throws: `alreadyRunning` when it runs, `notRunning` when it was shut down,
-    ///   `badConfiguration` with the reason.
+    /// - Throws: `badConfiguration` if a setting is invalid, `alreadyRunning` if the client was
+    ///   already started, `notRunning` if it was shut down, or `unavailable` if its thread or event
+    ///   loop cannot be created.
     public func start() throws(GrepvineFailure) { try lifetime.start(configuration) }
 
-    /// Runs until the task is cancelled or `shutdown` is called. Starts the client unless
-    /// `start()` did; throws when another `run()` did.
+    /// Runs the client until the task is cancelled or `shutdown()` is called. Calls `start()` first
+    /// if necessary.
+    ///
+    /// - Throws: `alreadyRunning` if `run()` was called before, `unavailable` if the event loop
+    ///   fails, or any failure of `start()`.
     public func run() async throws(GrepvineFailure) {
         try claim()
         let lifetime = lifetime
@@ -44,8 +53,9 @@ public final class GrepvineClient: Sendable {
         if let failure { throw failure }
     }
 
-    /// Ends the client and waits until its thread and connections are gone. Calls that are under
-    /// way fail as cancelled: await them first.
+    /// Stops the client and waits until its connections are closed and its event loop has ended.
+    ///
+    /// Calls in flight fail with `cancelled`, so await them first. A client cannot be restarted.
     public func shutdown() async {
         lifetime.stop()
         _ = await lifetime.wait()
@@ -53,17 +63,23 @@ public final class GrepvineClient: Sendable {
 
     private func claim() throws(Failure) {
         guard lifetime.claim() else {
-            throw Failure(.alreadyRunning, "run() was called before; call it once")
+            throw Failure(.alreadyRunning, "run() can be called only once")
         }
         if !lifetime.isStarted { try start() }
     }
 }
 
-/// Runs a client for as long as `body` runs.
+/// Starts a client, passes it to `body`, and shuts it down when `body` returns or throws.
 ///
 ///     let value = try await withClient(configuration) { client in
 ///         try await client.get("greeting")?.value
 ///     }
+///
+/// - Parameters:
+///   - configuration: The seed nodes and other client settings.
+///   - body: The work to do with the running client.
+/// - Returns: The result of `body`.
+/// - Throws: The error thrown by `body`, or any failure of `GrepvineClient.start()`.
 @discardableResult
 public func withClient<Value>(
     _ configuration: GrepvineClientConfiguration, _ body: (GrepvineClient) async throws -> Value
@@ -81,7 +97,8 @@ public func withClient<Value>(
 }
 
 extension Client {
-    /// Asks a node: the one at `address`, or some node when it is nil.
+    /// Sends a request to the node at `address`, or to any node if it is nil, and returns the
+    /// result.
     func ask<Answer>(
         _ question: Question<Answer>, at address: Address?, timeout: Duration?
     ) async throws(Failure) -> Answer {
@@ -96,7 +113,7 @@ extension Client {
         return try question.answer(in: try reply.result.get())
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its reply.
     func reply(
         to request: Request, from target: Call.Target, timeout: Duration?
     ) async throws(Failure) -> Call.Reply {
@@ -105,7 +122,7 @@ extension Client {
         return await answer(to: call)
     }
 
-    /// Sends a request; `answer(to:)` waits.
+    /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.
     func submit(
         _ request: Request, to target: Call.Target, timeout: Duration, isInternal: Bool = false
     ) throws(Failure) -> Call {
@@ -117,7 +134,8 @@ extension Client {
         if engine.isStopping { throw .ended }
         throw Failure(
             .overloaded,
-            "\(engine.submissions.capacity) calls wait for the client's thread; nothing was sent")
+            "the client's submission queue is full (\(engine.submissions.capacity)"
+                + " calls); nothing was sent")
     }
 
     func answer(to call: Call) async -> Call.Reply {
@@ -128,9 +146,9 @@ extension Client {
         }
     }
 
-    /// The answer will be a failure as cancelled, unless it is there already.
+    /// Fails the call with `cancelled` unless it has already completed.
     func cancel(_ call: Call) {
-        // Without an engine every call has been answered.
+        // If the dispatcher is not running, every call has already completed.
         try? lifetime.engine().cancel(call)
     }
 }

@@ -1,2 +1,2 @@
-/// One import is enough: the vocabulary of keys, versions, queries and failures comes along.
+/// Re-exports the key, version, query and failure types, so that applications need only one import.
 @_exported public import GrepvineDistCore

@@ -1,16 +1,20 @@
 public import GrepvineDistCore
 
-/// What comes out of a grep: hits, and in the end how complete they are.
+/// An element of a `GrepStream`: a matching document, or the final summary.
 public enum GrepEvent: Hashable, Sendable {
-    /// A document with at least one hit.
+    /// A document that matches the query.
     case hit(GrepHit)
-    /// The last element, and only the last: what was searched and what could not be (G2).
+    /// The last element of the stream. It reports what was searched and whether the results are
+    /// complete.
     case summary(GrepSummary)
 }
 
 extension Client {
-    /// Searches every document of the cluster. Nothing is sent before the loop begins; leaving the
-    /// loop early stops the search on every node.
+    /// Searches the documents of the whole cluster and streams the hits in key order.
+    ///
+    /// Nothing is sent until iteration starts. Leaving the loop early stops the search on every
+    /// node. Check the summary's `isComplete`: partitions that could not be searched are reported
+    /// there.
     ///
     ///     for try await event in client.grep(GrepQuery("error|warning")) {
     ///         switch event {
@@ -20,10 +24,13 @@ extension Client {
     ///     }
     ///
     /// - Parameters:
-    ///   - after: the cursor that the summary of an earlier page ended with; the query must be the
-    ///     same, its limit may be another.
-    ///   - timeout: how long it may take from the first batch to the last; nil takes the
-    ///     configuration's `grepTimeout`. What is not searched by then is named in the summary.
+    ///   - query: The pattern and search options.
+    ///   - cursor: The cursor from the summary of the previous page. The query must be the same
+    ///     except for its limit.
+    ///   - timeout: The time limit from the first batch to the last, or nil for the configuration's
+    ///     `grepTimeout`. The summary reports any partitions not searched by then.
+    /// - Returns: A stream of hits followed by one summary. Iterating it throws a
+    ///   `GrepvineFailure`, such as `badPattern`, `badCursor`, `unreachable` or `disconnected`.
     public func grep(
         _ query: GrepQuery, after cursor: String? = nil, timeout: Duration? = nil
     ) -> GrepStream {
@@ -34,19 +41,23 @@ extension Client {
     }
 }
 
-/// The hits of a grep as they come in, ordered by key. One batch is fetched ahead of the loop and
-/// no more: a slow reader slows the search down, and memory stays bounded.
+/// An asynchronous sequence of grep hits in key order, followed by one summary.
+///
+/// The stream prefetches one batch, so a slow consumer slows the search down and memory use stays
+/// bounded.
 public struct GrepStream: AsyncSequence, Sendable {
+    /// A hit or the final summary.
     public typealias Element = GrepEvent
+    /// The error that iteration throws.
     public typealias Failure = GrepvineFailure
 
     let client: Client
     let query: GrepQuery
     let timeout: Duration
-    /// Whose versions it names.
+    /// The session that supplies minimum versions for the query and records the hits, if any.
     var session: Session?
 
-    /// Each iterator runs the query anew.
+    /// Creates an iterator. Each iterator runs the query again.
     public func makeAsyncIterator() -> Iterator {
         Iterator(
             GrepPull(
@@ -54,15 +65,18 @@ public struct GrepStream: AsyncSequence, Sendable {
                 session: session))
     }
 
+    /// An iterator over one execution of the query. Discarding it stops the search.
     public struct Iterator: AsyncIteratorProtocol {
         private let pull: GrepPull
 
         fileprivate init(_ pull: GrepPull) { self.pull = pull }
 
+        /// Returns the next event, or nil after the summary. A thrown failure ends the stream.
         public mutating func next() async throws(GrepvineFailure) -> GrepEvent? {
             try await pull.next()
         }
 
+        /// Returns the next event, or nil after the summary, for a caller isolated to `actor`.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(GrepvineFailure) -> GrepEvent? {
@@ -71,11 +85,12 @@ public struct GrepStream: AsyncSequence, Sendable {
     }
 }
 
-/// One run of a query. When the last reference to it goes, so does the search.
+/// One execution of a grep query, which fetches batches on demand. Deinitialising it cancels the
+/// search.
 private final class GrepPull {
     private enum State {
         case unopened
-        /// A batch is on its way.
+        /// A request for the next batch is in flight.
         case ahead(Call)
         case ended
     }
@@ -88,7 +103,7 @@ private final class GrepPull {
     private var hits: [DocumentHit] = []
     private var next = 0
     private var summary: GrepSummary?
-    /// The stream on the node, while it is open there.
+    /// The stream number on the node and the token of its connection, while the stream is open.
     private var stream: (number: UInt64, connection: UInt64)?
 
     init(client: Client, query: GrepQuery, timeout: Duration, session: Session?) {
@@ -149,13 +164,14 @@ private final class GrepPull {
                 timeout: timeout))
     }
 
-    /// Stops what is under way: the batch ahead, and the stream on the node.
+    /// Cancels the request in flight and closes the stream on the node.
     private func close() {
         if case .ahead(let call) = state { client.cancel(call) }
         state = .ended
         guard let (number, connection) = stream else { return }
         stream = nil
-        // A client that does not run any more has closed the connection, and the stream with it.
+        // The error is ignored: a stopped client has closed the connection, which closes the
+        // stream.
         _ = try? client.submit(
             .grepCancel(stream: number), to: .connection(connection), timeout: timeout,
             isInternal: true)

@@ -1,9 +1,10 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Whether a client runs: not yet, now, or never again.
+/// The run state of a client (idle, running or ended) and its dispatcher thread. A client runs at
+/// most once.
 final class Lifetime: @unchecked Sendable {
-    // Sendable: everything below is touched under the lock only.
+    // Sendable: all mutable state is guarded by the lock.
     private enum State {
         case idle
         case running(Engine)
@@ -17,7 +18,7 @@ final class Lifetime: @unchecked Sendable {
 
     var isStarted: Bool { lock.withLock { if case .idle = state { false } else { true } } }
 
-    /// True for the first caller only.
+    /// Records a call to `run()`. Returns true only the first time.
     func claim() -> Bool {
         lock.withLock {
             defer { isClaimed = true }
@@ -31,18 +32,18 @@ final class Lifetime: @unchecked Sendable {
         do throws(SocketError) {
             engine = try Engine(configuration)
         } catch {
-            throw Failure(.unavailable, "the client cannot start: \(error)")
+            throw Failure(.unavailable, "cannot start the client: \(error)")
         }
         try lock.withLock { () throws(Failure) in
             switch state {
             case .idle: state = .running(engine)
-            case .running: throw Failure(.alreadyRunning, "the client is running already")
+            case .running: throw Failure(.alreadyRunning, "the client is already running")
             case .ended: throw .ended
             }
         }
         let isStarted = WorkerThread.detach("grepvine-client") { [self] in end(engine.run()) }
         if !isStarted {
-            let failure = Failure(.unavailable, "the client cannot start: no room for a thread")
+            let failure = Failure(.unavailable, "cannot start the client: thread creation failed")
             end(failure)
             throw failure
         }
@@ -58,7 +59,8 @@ final class Lifetime: @unchecked Sendable {
         }
     }
 
-    /// The thread ends soon after. A client that never ran never will.
+    /// Signals the dispatcher thread to stop, without waiting. A client that was never started can
+    /// no longer start.
     func stop() {
         lock.withLock {
             switch state {
@@ -69,7 +71,8 @@ final class Lifetime: @unchecked Sendable {
         }
     }
 
-    /// Until the thread has ended; the failure that ended it, if it was not `stop`.
+    /// Waits until the dispatcher has ended. Returns the failure that ended it, or nil after
+    /// `stop`.
     func wait() async -> Failure? {
         await withCheckedContinuation { waiter in
             let outcome = lock.withLock { () -> Failure?? in

@@ -1,9 +1,9 @@
 import GrepvineDistCore
 
-/// A request together with the kind of response that answers it.
+/// A request paired with a function that extracts the expected result from its response.
 struct Question<Answer: Sendable>: Sendable {
     let request: Request
-    /// Nil for a response to something else.
+    /// Extracts the result, or returns nil if the response is of another kind.
     private let take: @Sendable (Response) -> Answer?
 
     private init(_ request: Request, _ take: @escaping @Sendable (Response) -> Answer?) {
@@ -11,7 +11,10 @@ struct Question<Answer: Sendable>: Sendable {
         self.take = take
     }
 
-    /// - Throws: `badResponse` for a response to something else; what was written may be there.
+    /// Returns the result contained in a response.
+    ///
+    /// - Throws: `badResponse` if the response is of another kind. A write may then have been
+    ///   applied.
     func answer(in response: Response) throws(Failure) -> Answer {
         guard let answer = take(response) else {
             throw request.isRead ? .mismatch : .mismatch.indefinite
@@ -22,7 +25,7 @@ struct Question<Answer: Sendable>: Sendable {
 
 extension Failure {
     static let mismatch = Failure(
-        .badResponse, "the node answered another question than the one it was asked")
+        .badResponse, "the node's response does not match the request")
 }
 
 extension Question<Topology> {
@@ -86,7 +89,7 @@ extension Question<Entry?> {
 }
 
 extension Question<WriteReceipt> {
-    /// A request that writes.
+    /// Wraps a set, delete or expire request, whose result is a write receipt.
     static func receipt(for request: Request) -> Self {
         Self(request) { if case .written(let receipt) = $0 { receipt } else { nil } }
     }

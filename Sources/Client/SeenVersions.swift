@@ -1,24 +1,25 @@
 import GrepvineDistCore
 
-/// The newest version of each key that somebody has seen: of the latest keys only, so that it stays
-/// small however long it is used.
+/// The highest version of each key that a session has read or written. The number of keys is
+/// bounded, and the oldest key is evicted first.
 struct SeenVersions {
+    /// The minimum version that a session's read of a key must return.
     enum Floor: Hashable {
-        /// Never seen, so any answer will do.
+        /// The session has never seen the key, so any version is acceptable.
         case none
         case version(Version)
-        /// Perhaps seen, too long ago to remember.
+        /// The key is not tracked, but the session may have seen it.
         case forgotten
     }
 
     private let capacity: Int
     private var versions: [Key: Version] = [:]
-    /// The keys in the order in which they were first seen, from `oldest` on, around the end.
+    /// A ring buffer of the keys in insertion order, starting at index `oldest`.
     private var keys: [Key] = []
     private var oldest = 0
     private(set) var hasForgotten = false
 
-    /// - Parameter capacity: keys, at least 1.
+    /// - Parameter capacity: The maximum number of keys; values below 1 are raised to 1.
     init(capacity: Int) { self.capacity = max(1, capacity) }
 
     mutating func note(_ version: Version, of key: Key) {
@@ -26,14 +27,15 @@ struct SeenVersions {
         if version > known { versions[key] = version }
     }
 
-    /// As `note`, but nothing is forgotten for it: there may be very many.
+    /// Records a version only if that evicts no other key. Used for grep hits, which can be very
+    /// numerous.
     mutating func noteInPassing(_ version: Version, of key: Key) {
         guard versions[key] == nil, keys.count == capacity else { return note(version, of: key) }
         hasForgotten = true
     }
 
-    /// Adds to a query what was seen of the keys that it searches, as much as it may name: the
-    /// latest go first.
+    /// Adds the tracked versions of keys with the query's prefix to `query.atLeast`, newest key
+    /// first, up to the query's limits.
     func add(to query: inout GrepQuery) {
         var bytes = query.atLeast.reduce(0) { $0 + $1.key.bytes.count }
         for age in keys.indices {

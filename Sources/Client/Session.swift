@@ -1,18 +1,21 @@
 public import GrepvineDistCore
 import GrepvineTransport
 
-/// Reads and greps that never go back behind what was read or written through the same session,
-/// even at ONE (R4, G4): read your writes, for the price of the fastest owner nearly always.
+/// A view of a client that provides read-your-writes consistency for reads and greps, even at level
+/// ONE.
 ///
-/// It remembers the versions that it has seen. An owner that is behind one is passed over for
-/// another, and a read fails as `stale` when the owners that have it cannot be heard. Use one for
-/// each user or task whose own writes matter to it; it may be used from several tasks at once.
+/// The session tracks the version of each key that it reads or writes, and does not accept an older
+/// one. A read usually needs only one owner. It skips owners that are behind, and fails with
+/// `stale` if no owner with the version responds.
+///
+/// Use one session per user or task that must see its own writes. A session is safe to use from
+/// concurrent tasks.
 ///
 ///     let session = client.session()
 ///     try await session.set("cart", "3 apples")
 ///     let cart = try await session.get("cart")  // never an older cart
 public final class GrepvineSession: @unchecked Sendable {
-    // Sendable: `seen` is touched under the lock only.
+    // Sendable: `seen` is guarded by the lock.
 
     private let client: Client
     private let lock = Lock()
@@ -23,10 +26,17 @@ public final class GrepvineSession: @unchecked Sendable {
         seen = SeenVersions(capacity: capacity)
     }
 
-    /// The value of a key, at ONE; nil when there is none. A key of which too many others were seen
-    /// since is read at QUORUM.
+    /// Reads a key at level ONE, requiring at least the version that the session last saw.
     ///
-    /// - Throws: as `Client.get`.
+    /// Once `hasUntrackedKeys` is true, keys that the session does not track are read at QUORUM
+    /// instead.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The entry, or nil if the key does not exist or has expired.
+    /// - Throws: `stale` if no responding owner has the version, or any other failure of
+    ///   `GrepvineClient.get`.
     public func get(_ key: GrepvineKey, timeout: Duration? = nil) async throws(GrepvineFailure)
         -> GrepvineEntry?
     {
@@ -44,7 +54,10 @@ public final class GrepvineSession: @unchecked Sendable {
         return entry
     }
 
-    /// As `Client.set`.
+    /// Writes a value and records its version in the session.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.set`. A write that throws
+    /// is not recorded, even if it may have been applied.
     @discardableResult
     public func set(
         _ key: GrepvineKey, _ value: [UInt8], contentType: GrepvineContentType = .bytes,
@@ -58,7 +71,9 @@ public final class GrepvineSession: @unchecked Sendable {
         return receipt
     }
 
-    /// Writes text as UTF-8.
+    /// Writes a string as UTF-8 with content type `text`, and records its version in the session.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.set`.
     @discardableResult
     public func set(
         _ key: GrepvineKey, _ text: String, expiration: GrepvineExpiration = .never,
@@ -69,7 +84,9 @@ public final class GrepvineSession: @unchecked Sendable {
             consistency: consistency, timeout: timeout)
     }
 
-    /// As `Client.delete`.
+    /// Deletes a key and records the version of the deletion in the session.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.delete`.
     @discardableResult
     public func delete(
         _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
@@ -79,13 +96,16 @@ public final class GrepvineSession: @unchecked Sendable {
         return receipt
     }
 
-    /// As `Client.grep`, at owners that have got what the session has seen (G4): what no live owner
-    /// has in time is missing, and the summary has `stale` among its reasons. Hits are remembered
-    /// as reads are, as far as nothing must be forgotten for them.
+    /// Searches the cluster like `GrepvineClient.grep`, using only owners that have the versions
+    /// this session has seen.
     ///
-    /// When the loop begins the query names all that the session remembers of keys with its prefix,
-    /// the latest first, up to `GrepQuery.mostSeen` keys of `mostSeenBytes`. It may be behind what
-    /// it cannot name: see `hasForgotten`.
+    /// If no live owner catches up in time, the results are incomplete and the summary lists
+    /// `stale` among its reasons. The versions of hits are recorded as long as the session has
+    /// spare capacity.
+    ///
+    /// When iteration starts, the tracked keys with the query's prefix are added to the query,
+    /// newest first, up to `GrepQuery.maxKeyVersions` keys and `maxKeyVersionBytes` bytes. Results
+    /// may be stale for keys beyond those limits and for untracked keys; see `hasUntrackedKeys`.
     public func grep(
         _ query: GrepQuery, after cursor: String? = nil, timeout: Duration? = nil
     ) -> GrepStream {
@@ -94,7 +114,8 @@ public final class GrepvineSession: @unchecked Sendable {
         return stream
     }
 
-    /// More keys were seen than the session remembers.
+    /// Whether the session has seen more keys than it can track. Untracked keys are read at QUORUM,
+    /// and a grep may return stale results for them.
     public var hasForgotten: Bool { lock.withLock { seen.hasForgotten } }
 
     func naming(_ query: GrepQuery) -> GrepQuery {
@@ -114,7 +135,10 @@ public final class GrepvineSession: @unchecked Sendable {
 }
 
 extension Client {
-    /// A session, which remembers the versions of up to `capacity` keys.
+    /// Creates a session that provides read-your-writes consistency.
+    ///
+    /// - Parameter capacity: The maximum number of keys whose versions the session tracks, at least
+    ///   1. Beyond that, the oldest keys are evicted.
     public func session(remembering capacity: Int = 10_000) -> GrepvineSession {
         Session(self, capacity: capacity)
     }

@@ -1,11 +1,11 @@
-/// The words behind the name of an operation, counted from 1. Asking for one that is missing is an
-/// error of whoever sent it.
+/// The arguments of a command. Index 0 is the command name. Reading a missing argument throws the
+/// "wrong number of arguments" error.
 struct Arguments {
     private let words: [[UInt8]]
 
     init(_ words: [[UInt8]]) { self.words = words }
 
-    /// With the name.
+    /// The number of arguments, including the command name.
     var count: Int { words.count }
 
     var name: String { String(decoding: words[0], as: UTF8.self) }
@@ -22,25 +22,25 @@ struct Arguments {
         return Array(words[first..<first + count])
     }
 
-    /// With the name.
+    /// All arguments, including the command name.
     var all: [[UInt8]] { words }
 
-    /// The words from one place to the end.
+    /// Returns the arguments from index `first` to the end.
     func rest(_ first: Int) -> ArraySlice<[UInt8]> { words.dropFirst(first) }
 
-    /// Names and what belongs to each.
+    /// Throws unless the arguments after the command name form pairs, such as key and value.
     func areInPairs() throws(OperationError) {
         guard count % 2 == 1 else {
             throw OperationError(text: "ERR wrong number of arguments for '\(name)' command")
         }
     }
 
-    /// An option in capitals.
+    /// Returns the first 16 bytes of an argument in upper case, for comparison with option names.
     func option(_ index: Int) throws(OperationError) -> String {
         String(decoding: try self[index].prefix(16), as: UTF8.self).uppercased()
     }
 
-    /// A number as a count or a place in memory: what is too large is cut.
+    /// Parses an argument as a count or an index, clamped to the range of `Int`.
     func count(_ index: Int) throws(OperationError) -> Int { Int(clamping: try integer(index)) }
 
     func integer(_ index: Int) throws(OperationError) -> Int64 {

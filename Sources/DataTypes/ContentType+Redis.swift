@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 extension ContentType {
-    /// What a collection is once it has pieces.
+    /// The content type that a collection has once it is chunked.
     var whenLong: ContentType {
         switch self {
         case .list: .longList
@@ -13,13 +13,14 @@ extension ContentType {
         }
     }
 
-    /// 255, which is no type, for a name that is none.
+    /// Returns the `kind` for a Redis type name, or 255, which matches no type, for an unknown
+    /// name.
     package static func kind(redisName: String) -> UInt8 {
         let all: [ContentType] = [.bytes, .hash, .list, .set, .sortedSet, .stream]
         return all.first { $0.redisName == redisName }?.kind ?? 255
     }
 
-    /// What TYPE of the Redis protocol says.
+    /// The type name that the TYPE command returns.
     package var redisName: String {
         switch whenShort {
         case .hash: "hash"

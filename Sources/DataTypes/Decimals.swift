@@ -1,7 +1,8 @@
 import GrepvineDistCore
 
 extension Int64 {
-    /// A number as Redis writes it: digits without zeroes in front, and perhaps a minus sign.
+    /// Parses an integer in Redis's canonical form: an optional minus sign and digits without
+    /// leading zeros.
     package init?(decimal text: [UInt8]) {
         guard (1...20).contains(text.count), text[0] != UInt8(ascii: "+"),
             let number = Int64(String(decoding: text, as: UTF8.self)),
@@ -12,7 +13,7 @@ extension Int64 {
 }
 
 extension Double {
-    /// A finite number in decimal digits, without spaces around it.
+    /// Parses a finite decimal number without surrounding spaces.
     package init?(decimal text: [UInt8]) {
         guard (1...512).contains(text.count),
             text.allSatisfy(Self.isOfDecimal),
@@ -31,16 +32,18 @@ extension Double {
     }
 }
 
-/// A number by its decimal digits, so that 0.1 and 0.2 are 0.3: people count money with it.
+/// A decimal fixed-point number for INCRBYFLOAT and HINCRBYFLOAT. Applications use these commands
+/// for money, so 0.1 + 0.2 must be exactly 0.3.
 struct DecimalDigits {
     private var digits: Int64
-    /// So many of the digits stand behind the point.
+    /// The number of digits after the decimal point.
     private var scale: Int
 
-    /// As many as Redis writes.
+    /// The maximum number of fractional digits, the same as Redis prints.
     private static let longestScale = 17
 
-    /// Nil for what is no number, or has more digits than a word.
+    /// Returns nil if the text is not a number, or its digits do not fit into an `Int64` or exceed
+    /// `maxScale`.
     init?(_ text: [UInt8]) {
         (digits, scale) = (0, 0)
         var isFraction = false
@@ -72,7 +75,7 @@ struct DecimalDigits {
         if isNegative { digits = -digits }
     }
 
-    /// Adds zeroes at the end. False when there is no room for them.
+    /// Multiplies the digits by 10 to the power of `count`. Returns false on overflow.
     private mutating func shift(by count: Int) -> Bool {
         for _ in 0..<count {
             let (product, isTooLong) = digits.multipliedReportingOverflow(by: 10)
@@ -82,7 +85,7 @@ struct DecimalDigits {
         return true
     }
 
-    /// Nil when it has more digits than a word.
+    /// Returns the exact sum, or nil on overflow.
     static func + (left: Self, right: Self) -> Self? {
         var (sum, other) = left.scale >= right.scale ? (left, right) : (right, left)
         guard other.shift(by: sum.scale - other.scale) else { return nil }
@@ -101,7 +104,8 @@ struct DecimalDigits {
             + (fraction.isEmpty ? "" : "." + fraction)
     }
 
-    /// The sum of two numbers, exact where that is possible.
+    /// Returns the exact sum of two decimal strings, or the floating-point `sum` if the exact one
+    /// cannot be represented.
     static func sum(_ one: [UInt8], _ other: [UInt8], orAbout sum: Double) -> [UInt8] {
         guard let one = Self(one), let other = Self(other), let exact = one + other else {
             return Array(sum.decimal.utf8)

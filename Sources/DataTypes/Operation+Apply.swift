@@ -1,17 +1,17 @@
 package import GrepvineDistCore
 
-/// Execution of an atomic command on the value of its key.
+/// Executes an atomic command on the value of its key.
 extension Operation {
-    /// What the function may go by apart from the value.
+    /// The inputs of a command other than its arguments and the key's value.
     package struct Context: Sendable {
         package var now: WallTime
-        /// Beyond `now`, below 1,000. No two operations of a node have the same time, for scripts
-        /// make names of it.
+        /// Microseconds past `now`, below 1,000. No two commands on a node get the same time,
+        /// because scripts derive unique names from it.
         package var microseconds: Int64
-        /// In bytes; what an operation makes may not be longer.
+        /// The maximum size of a value that a command may produce, in bytes.
         package var longestValue: Int
-        /// The version of the value or its tombstone; `.zero` when nothing is known of the key, and
-        /// nil when it was changed since it was read.
+        /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
+        /// nil if the value was modified after it was read.
         package var version: Version?
 
         package init(
@@ -27,7 +27,7 @@ extension Operation {
     typealias Function =
         @Sendable (inout StoredValue?, Arguments, Context) throws(OperationError) -> OperationReply
 
-    /// Every operation that has a name in the Redis protocol.
+    /// The definitions of all atomic commands that Redis clients can send.
     package static let commands: [OperationCommand] =
         strings + bits + expiries + hashes + hashFields + hashExpiries + lists + sets + sortedSets
         + streams + groups + places + estimates + dumps
@@ -39,10 +39,12 @@ extension Operation {
 
     private static let readers = Set(commands.lazy.filter { !$0.isWrite }.map(\.name))
 
-    /// Whether it may change the value. It may also find that there is nothing to change.
+    /// Whether the command can modify the value. A write command may still turn out to change
+    /// nothing.
     package var mayWrite: Bool { !Self.readers.contains(name) && !isCollectionRead }
 
-    /// Changes the value, or answers an error and leaves it as it is.
+    /// Applies the command to the value and returns the reply. An error reply leaves the value
+    /// unchanged.
     package func apply(to value: inout StoredValue?, _ context: Context) -> OperationReply {
         guard !isSettling else { return value.map { .bytes($0.bytes) } ?? .null }
         if let reply = apply(toPiecesOf: &value, context) { return reply }
@@ -50,7 +52,8 @@ extension Operation {
         return apply(toLinesOf: &value, context) ?? applyToAll(of: &value, context)
     }
 
-    /// Applies the operation as one of several on a key, so that a collection is parsed only once.
+    /// Applies the command as one of a batch on the same key, so that a collection is parsed only
+    /// once.
     package func apply(amongOthersTo value: inout StoredValue?, _ context: Context)
         -> OperationReply
     {
@@ -60,10 +63,11 @@ extension Operation {
         return apply(to: &value, context)
     }
 
-    /// With everything that there is read into elements.
+    /// The general path: runs the command's handler on the entire value and enforces the size
+    /// limit.
     func applyToAll(of value: inout StoredValue?, _ context: Context) -> OperationReply {
         guard let function = Self.table[name] else {
-            return .error("ERR '\(name)' is no operation on a key")
+            return .error("ERR '\(name)' is not a single-key command")
         }
         var changed = value
         do throws(OperationError) {

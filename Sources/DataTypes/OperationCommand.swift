@@ -1,23 +1,25 @@
 import GrepvineDistCore
 
-/// One operation under its name in the Redis protocol, declared once: the function that does it,
-/// and what clients may ask about it.
+/// The definition of an atomic command: its Redis name, its handler, and the metadata that COMMAND
+/// reports.
 package struct OperationCommand: Sendable {
+    /// Whether a command takes one key or a list of keys.
     package enum Keys: Hashable, Sendable {
         case one
-        /// The operation is applied to each key separately.
+        /// The command is applied to each key separately.
         case several
 
         package var places: KeyPlaces { KeyPlaces((1, self == .several ? -1 : 1, 1)) }
     }
 
     package let name: String
-    /// Words of the command with its name and key: exactly so many, or at least −n when negative.
+    /// The number of arguments, including the command name and key. As in Redis, −n means at least
+    /// n.
     package let arity: Int
     package let keys: Keys
-    /// The command may change what the key holds.
+    /// Whether the command can modify the key.
     package let isWrite: Bool
-    /// The kind of value that it is for, or `generic`.
+    /// The Redis command group, such as `hash` or `generic`.
     package let group: String
     package let summary: String
     let function: Operation.Function

@@ -1,14 +1,15 @@
 import GrepvineDistCore
 
-/// Why an operation changed nothing.
+/// The reason why a command did not run: an error for the client, or chunks that must be loaded
+/// first.
 struct OperationError: Error {
     let text: String
-    /// Pieces of a collection without which it cannot be done: it is called again with them.
+    /// The names of the chunks that the command needs. It is retried once they are loaded.
     let wanted: [[UInt8]]
 
     init(text: String) { (self.text, wanted) = (text, []) }
 
-    init(wanted: [[UInt8]]) { (text, self.wanted) = ("ERR pieces are missing", wanted) }
+    init(wanted: [[UInt8]]) { (text, self.wanted) = ("ERR the command needs chunks that are not loaded", wanted) }
 
     static let syntax = OperationError(text: "ERR syntax error")
     static let notInteger = OperationError(

@@ -1,23 +1,25 @@
 package import GrepvineDistCore
 
-/// What a key holds at one moment, as operations see it.
+/// The value of a key as commands see it, with its content type and expiry.
 ///
-/// A collection is text, which each operation reads and writes as a whole. Several operations on
-/// one key read it once (`unfold`) and write it once, when somebody asks for its bytes.
+/// A collection is stored as text. A batch of commands on one key parses it once (`parse`), and it
+/// is encoded again only when its bytes are needed.
 package struct StoredValue: Sendable {
     package private(set) var contentType: ContentType
     package var expiry: WallTime?
-    /// Nil when a collection was changed since. One of both is always there.
+    /// The encoded value, or nil if `parsed` was modified after encoding. At least one of `text`
+    /// and `parsed` is set.
     private var text: [UInt8]?
     private(set) var parts: Parts?
-    /// What the text of a list that grows has at most, in bytes; nil when that is not known.
+    /// Upper bound on the encoded size of a list that is being pushed to, in bytes. Nil if unknown.
     private var mostBytes: Int?
-    /// Texts of the pieces read so far, by name. A piece that is gone has an empty text.
+    /// The contents of the chunks loaded so far, by name. A chunk that no longer exists is empty.
     package var texts: [[UInt8]: [UInt8]] = [:]
-    /// Pieces that the last operation needs. It is to be done again once they are in `texts`.
+    /// The chunks that the last command needs. The command must be retried once they are in
+    /// `loadedChunks`.
     package var wanted: [[UInt8]] = []
 
-    /// Several operations are done to a value, and some need pieces: those of all of them are read
+    /// Collects the missing chunks of a batch of commands on one value, so that they can be loaded
     /// together.
     package struct Wants {
         private let before: StoredValue?
@@ -25,15 +27,15 @@ package struct StoredValue: Sendable {
 
         package init(_ value: StoredValue?) { before = value }
 
-        /// What the last operation needs.
+        /// Takes over the missing chunks that the last command recorded in `value`.
         package mutating func take(from value: inout StoredValue?) {
             guard let more = value?.wanted, !more.isEmpty else { return }
             names += more
             value?.wanted = []
         }
 
-        /// True when something is needed. Then nothing has happened, and all of them are to be done
-        /// anew.
+        /// If any chunk is missing, restores the original value, lists the missing chunks in it and
+        /// returns true. The entire batch must then be retried.
         package func undo(_ value: inout StoredValue?) -> Bool {
             guard !names.isEmpty else { return false }
             value = before
@@ -42,9 +44,10 @@ package struct StoredValue: Sendable {
         }
     }
 
+    /// The decoded form of a collection.
     enum Parts: Hashable, Sendable {
         case elements([Element])
-        /// In their order.
+        /// The members of a sorted set, in score order.
         case members([Scored])
         case stream(StreamValue)
         case edited(EditedLines)
@@ -60,7 +63,7 @@ package struct StoredValue: Sendable {
             }
         }
 
-        /// Upper bound on the bytes of the collection's text, even if everything in it is escaped.
+        /// Upper bound on the encoded size in bytes, assuming that every byte is escaped.
         var mostBytes: Int {
             switch self {
             case .elements(let elements): elements.reduce(0) { $0 + $1.mostBytes }
@@ -91,40 +94,41 @@ package struct StoredValue: Sendable {
         set { (text, parts, mostBytes) = (newValue, nil, nil) }
     }
 
-    /// Writes its text, for those who ask for it several times.
+    /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.
     package mutating func settle() {
         if text == nil { text = parts?.encoded }
     }
 
-    /// The text of a collection that was not read into parts; nil for anything else.
+    /// The text of an unchunked collection that has not been parsed; nil for any other value.
     var lines: [UInt8]? {
         parts == nil && contentType.isCollection && !contentType.hasPieces ? text : nil
     }
 
-    /// Changes that text.
+    /// Modifies the collection's text in place.
     mutating func edit(_ change: (inout [UInt8]) -> Void) {
         var lines = text.take() ?? []
         change(&lines)
         text = lines
     }
 
-    /// Adds to a list that was read already, and copies none of what it has: a pipeline that fills
-    /// a queue would take as long for each element as for the whole queue.
+    /// Pushes elements onto a parsed list without copying it. Otherwise each push in a pipeline
+    /// would take time proportional to the list's length.
     ///
-    /// - Returns: how many elements there are now; nil when nothing was done, because it is no such
-    ///   list or might become longer than the limit.
+    /// - Returns: The new length, or nil if nothing was pushed because the value is not a parsed
+    ///   list or might exceed `limit` bytes.
     mutating func push(_ new: [Element], atHead: Bool, within limit: Int) -> Int? {
         guard contentType == .list, case .elements(var elements)? = parts else { return nil }
         let most = (mostBytes ?? parts?.mostBytes ?? 0) + Parts.elements(new).mostBytes
         guard most <= limit else { return nil }
-        // Held once, so that it grows where it is.
+        // Drop the second reference to the array to avoid a copy on write.
         parts = nil
         if atHead { elements.insert(contentsOf: new.reversed(), at: 0) } else { elements += new }
         (text, parts, mostBytes) = (nil, .elements(elements), most)
         return elements.count
     }
 
-    /// So many operations follow. Few change a long collection fastest as text.
+    /// Chooses the representation for a batch of `count` commands. For a small batch, editing the
+    /// text in place is fastest.
     package mutating func prepare(forOperations count: Int) {
         guard count > 16, let text = lines else { return }
         switch contentType {
@@ -136,15 +140,17 @@ package struct StoredValue: Sendable {
         }
     }
 
-    /// In bytes. What is shorter is read in some microseconds.
+    /// The size in bytes above which a batch uses an `EditedCollection`. Smaller collections are
+    /// read in microseconds.
     private static let longText = 16 << 10
 
-    /// Some elements of its text have changed, and others may.
+    /// Whether the value is held as an `EditedCollection`.
     var isEdited: Bool { if case .edited? = parts { true } else { false } }
 
-    /// Whether its text cannot become longer than the limit. Otherwise it is plain text again.
+    /// Returns whether the `EditedCollection` is certain to stay within `limit`. If not, converts
+    /// it back to plain text.
     ///
-    /// - Parameter bytes: that an operation may add.
+    /// - Parameter bytes: The maximum number of bytes that the next command can add.
     mutating func staysEdited(adding bytes: Int, within limit: Int) -> Bool {
         guard case .edited(let lines)? = parts else { return false }
         if lines.mostBytes + bytes <= limit { return true }
@@ -152,10 +158,11 @@ package struct StoredValue: Sendable {
         return false
     }
 
-    /// Does something to one element, as if there were no others. False when nothing is left.
+    /// Applies `change` to a collection that holds only the named element, and records the result.
+    /// Returns false if the entire collection is now empty.
     mutating func edit(_ name: [UInt8], _ change: (inout StoredValue?) -> Void) -> Bool {
         guard case .edited(var lines)? = parts else { return true }
-        // Held once, so that it changes where it is.
+        // Drop the second reference to avoid a copy on write.
         parts = nil
         lines.change(name) { element in
             var part = element.map { StoredValue(.elements([$0]), contentType, expiry: nil) }
@@ -166,7 +173,7 @@ package struct StoredValue: Sendable {
         return !lines.isEmpty
     }
 
-    /// Reads a collection, for operations that follow.
+    /// Parses a collection once for the commands that follow.
     package mutating func unfold() {
         guard parts == nil, contentType.isCollection,
             !contentType.hasPieces || contentType == .longStream
@@ -178,7 +185,8 @@ package struct StoredValue: Sendable {
         }
     }
 
-    /// Whether it has more than so many bytes, without writing its text if that can be avoided.
+    /// Returns whether the encoded value exceeds `limit` bytes, avoiding encoding it where
+    /// possible.
     func isLonger(than limit: Int) -> Bool {
         if text == nil, let most = mostBytes ?? parts?.mostBytes, most <= limit { return false }
         return bytes.count > limit

@@ -1,6 +1,6 @@
-/// Programs that use Grepvine see its types beside those of their own frameworks, which have a
-/// `Client`, a `Session` and a `Key`, too. So the names that they see begin with `Grepvine`, `Grep`
-/// or `Node`; within the package the short ones do.
+/// Short internal aliases for the public types. Public names begin with `Grepvine`, `Grep` or
+/// `Node`, so that they do not clash with types such as `Client`, `Session` or `Key` in an
+/// application's other frameworks.
 package typealias Address = GrepvineAddress
 package typealias Consistency = GrepvineConsistency
 package typealias ContentType = GrepvineContentType

@@ -1,30 +1,31 @@
 package import GrepvineDistCore
 
-/// When waiting things are due: a wheel of buckets, so that adding one costs nothing and nothing is
-/// ever cancelled. What comes due may be long gone; the owner looks it up and ignores it.
+/// A timer wheel with constant-time insertion and no cancellation. An item may fire after its
+/// request has finished; the caller looks the request up and ignores stale items.
 ///
-/// Not for what happens with every GET or SET: Swift 6.3 makes fast code for the types of another
-/// module only from what is `public`, so that adding an item costs a thousand instructions there.
+/// Avoid it on the GET and SET path: Swift 6.3 specialises generics across modules only if they are
+/// `public`, so an insertion from another module costs about a thousand instructions.
 package struct Deadlines<Item> {
     private var buckets: [[Item]]
-    /// One bit for each bucket that holds anything, so that finding the next one skips 64 at once.
+    /// Bitmap of the non-empty buckets, so that the search for the next one skips 64 at a time.
     private var filled = [UInt64](repeating: 0, count: 8192 / 64)
-    /// The first tick that has not been taken.
+    /// The first tick that has not been processed.
     private var current: Int64
     private var count = 0
-    /// The first bucket that holds anything, while there is one.
+    /// The tick of the earliest non-empty bucket; `.max` if the wheel is empty.
     private var first = Int64.max
-    /// In nanoseconds.
+    /// Length of a tick in nanoseconds.
     private let tick: Int64
 
-    /// - Parameter tick: things come due at most two of these late.
+    /// - Parameter tick: The wheel's resolution. An item fires at most two ticks late.
     package init(startingAt now: Instant, tick: Duration = .milliseconds(10)) {
         self.tick = tick.wholeNanoseconds
         buckets = Array(repeating: [], count: 8192)
         current = now.nanoseconds / self.tick
     }
 
-    /// At most 8191 ticks ahead; what is later comes due early and must be added again.
+    /// Adds an item. One that is due more than 8191 ticks ahead fires early and must be added
+    /// again.
     package mutating func add(_ item: Item, due: Instant) {
         let number = max(current, min(due.nanoseconds / tick + 1, current + 8191))
         let bucket = Int(number % 8192)
@@ -34,7 +35,7 @@ package struct Deadlines<Item> {
         count += 1
     }
 
-    /// Takes everything that is due, oldest bucket first, in the order of adding.
+    /// Removes and returns all items that are due, ordered by tick and then by insertion.
     package mutating func take(until now: Instant) -> [Item] {
         let target = now.nanoseconds / tick
         guard target >= current else { return [] }
@@ -43,7 +44,7 @@ package struct Deadlines<Item> {
             let bucket = Int(first % 8192)
             due.append(contentsOf: buckets[bucket])
             count -= buckets[bucket].count
-            // Not kept: what the busiest moment took would add up over all buckets.
+            // Release the storage; otherwise every bucket would retain its peak capacity.
             buckets[bucket] = []
             filled[bucket / 64] &= ~(1 << UInt64(bucket % 64))
             findFirst()
@@ -52,7 +53,7 @@ package struct Deadlines<Item> {
         return due
     }
 
-    /// Moves `first` on from a bucket that has just been emptied.
+    /// Advances `first` from a bucket that was just emptied to the next non-empty one.
     private mutating func findFirst() {
         while count > 0 {
             let bucket = Int(first % 8192)
@@ -63,7 +64,7 @@ package struct Deadlines<Item> {
         first = .max
     }
 
-    /// When to look next: the first bucket that holds anything.
+    /// When the earliest item is due; nil if the wheel is empty.
     package var next: Instant? {
         count > 0 ? Instant(nanoseconds: first * tick) : nil
     }

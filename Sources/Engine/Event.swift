@@ -2,43 +2,45 @@ package import GrepvineDistCore
 package import GrepvineScan
 package import GrepvineTransport
 
-/// All that can happen to a node.
+/// An input to the node's state machine.
 package enum Event {
-    /// A client asks, through a front end that cannot answer by itself.
+    /// A client request that the front end cannot serve by itself.
     case request(Request, RequestID, deadline: Duration?)
-    /// A frame of a peer, decoded down to header and body.
+    /// A frame from a peer, with its header decoded and its body still encoded.
     case frame(FrameHeader, body: UnsafeRawBufferPointer, from: NodeID)
-    /// A datagram that no key of this node is needed for.
+    /// A gossip datagram that the runtime did not try to decrypt.
     case datagram([UInt8], from: Address)
     case opened(OpenedDatagram, from: Address)
     case unopened(UnopenedDatagram, from: Address)
     case keyring(KeyringEvent)
-    /// The connection to a peer can carry frames, or cannot: it broke, or was not made.
+    /// The connection to a peer is established (`linkUp`), or has broken or failed to connect
+    /// (`linkDown`).
     case linkUp(NodeID, protocolVersion: UInt16 = 1)
     case linkDown(NodeID)
-    /// What the search thread found.
+    /// A batch of results from the search thread.
     case searched(SearchReport)
-    /// What became of an `.index`.
+    /// The result of `Effect.index`.
     case indexed(IndexReport)
-    /// A client went away: its streams and waiting requests are dropped.
+    /// A client disconnected; its streams and waiting requests are dropped.
     case sessionClosed(UInt64)
-    /// What a name stands for now, after `Effect.resolve`; empty when nobody knows.
+    /// The result of `Effect.resolve`: the addresses of a host name, empty if the lookup failed.
     case resolved(Address, [Address])
-    /// What came of `Effect.inquire`.
+    /// The result of `Effect.diagnoseSeeds`.
     case inquired([SeedFinding])
-    /// The runtime can, or cannot, take connections and serve them (S4).
+    /// Reports whether the runtime can accept and serve connections (S4).
     case dataPlane(isHealthy: Bool)
-    /// The node is about to stop: the others should not take it for a crash.
+    /// The node is shutting down and should announce it, so that peers do not treat it as a crash.
     case leaving
-    /// `Node.nextWake` has come. Late and duplicate wakes are harmless.
+    /// The time in `Node.nextWake` has been reached. Late and duplicate wake-ups are harmless.
     case wake
 }
 
-/// Who asked: the connection, and the request's place on it.
+/// Identifies a client request by its connection and its number on that connection.
 package struct RequestID: Hashable, Sendable {
     package let session: UInt64
     package let number: UInt64
-    /// Inside of the node: whose end lets the next one in `KeyOrder` begin; 0 for no one's.
+    /// The request's entry in the per-key ordering of its connection, which the reply releases; 0
+    /// if it has none. Used only inside the node.
     var line: UInt64 = 0
 
     package init(session: UInt64, number: UInt64) {
@@ -47,69 +49,71 @@ package struct RequestID: Hashable, Sendable {
     }
 }
 
-/// All that a node can want from the world. Frames to peers are not here: they lie ready in the
-/// node's outboxes, one byte buffer a peer.
+/// An action that the node asks the runtime to perform. Frames for peers are not effects; the
+/// runtime takes them from the per-peer outboxes.
 ///
-/// Replies are copied several times on their way, so that whatever is larger lies elsewhere.
+/// Large payloads are `indirect` to keep the enum small, because replies are copied several times.
 package enum Effect {
     case reply(Response, RequestID)
     indirect case keys(KeysPage, RequestID)
-    /// For a Redis client that has subscribed.
+    /// Delivers a Pub/Sub message to a subscribed Redis client.
     indirect case message(PublishedMessage, to: UInt64)
-    /// For a Redis client that watches the commands of others (MONITOR).
+    /// Delivers a line to a Redis client in MONITOR mode.
     case line([UInt8], to: UInt64)
-    /// A program needs the names of all keys that a pattern matches.
+    /// Lists all keys that match a pattern, on behalf of a transaction or script.
     case names([UInt8], RequestID)
-    /// Tell a Redis client about its kind.
+    /// Replies to a Redis client with the list of matching client connections.
     indirect case clients(ClientFilter, RequestID)
-    /// Closes connections of Redis clients; the answer is how many.
+    /// Closes the matching Redis client connections and replies with their number.
     indirect case disconnect(ClientFilter, RequestID)
-    /// What has the format of sealed datagrams is to be sealed under the primary key.
+    /// Sends a gossip datagram. If it has the encrypted format, the runtime first encrypts it with
+    /// the primary key.
     case datagram([UInt8], to: Address)
     indirect case keyring(KeyringEffect)
-    /// Keep a connection to each of these peers and to no other.
+    /// Maintains connections to exactly these peers.
     case peers([Peer])
-    /// The peer is there: when no connection to it stands, make one now.
+    /// Connects to the peer immediately unless already connected, because it is known to be up.
     case dial(NodeID)
     indirect case search(SearchTask)
-    /// More of a search, or no more of it.
+    /// Requests the next batch of a search (`searchNext`) or cancels the search (`searchCancel`).
     case searchNext(UInt64)
     case searchCancel(UInt64)
-    /// Make the index of a segment; at most one at a time is wanted.
+    /// Builds the grep index of a segment. At most one such task is outstanding.
     indirect case index(IndexTask)
-    /// Write to stable storage, when there is any, before anything is sent.
+    /// Writes the state to the data directory, if there is one, before anything is sent.
     indirect case persist(PersistentState)
     indirect case log(LogEvent)
-    /// Find out what a name stands for, away from the node's thread.
+    /// Resolves a host name, off the node's thread.
     case resolve(Address)
-    /// Find out why these seeds say nothing, away from the node's thread.
+    /// Checks why these seeds do not respond, off the node's thread.
     case inquire([Address])
-    /// Disturb the traffic with peers as a client wants it, and answer the client.
+    /// Applies a client's fault-injection request to peer traffic and replies to the client.
     indirect case chaos(ChaosRequest, RequestID)
-    /// Stop at once, for this reason.
+    /// Stops the node immediately with the given reason.
     case halt(String)
 }
 
-/// Which clients are asked for.
+/// Selects client connections for CLIENT LIST and CLIENT KILL.
 package struct ClientFilter: Hashable, Sendable {
-    /// Nil for all.
+    /// The client IDs to match; nil matches all.
     package var ids: [UInt64]?
-    /// Every client of this port is a `normal` one in Redis's words.
+    /// Whether the filter matches Redis's client type `normal`, which is the type of every
+    /// connection on the Redis port.
     package var isNormal = true
     package var address: String?
-    /// Whoever asks is left out.
+    /// A client to exclude, normally the requester.
     package var except: UInt64?
 
     package init(ids: [UInt64]?) { self.ids = ids }
 }
 
-/// A member that frames may be sent to.
+/// The ID and address of a peer that the runtime must stay connected to.
 package struct Peer: Hashable, Sendable {
     package let id: NodeID
     package let address: Address
 }
 
-/// Why nobody answers at a seed, for people.
+/// A human-readable explanation of why a seed does not respond.
 package struct SeedFinding: Hashable, Sendable {
     package let seed: Address
     package let text: String
@@ -120,7 +124,7 @@ package struct SeedFinding: Hashable, Sendable {
     }
 }
 
-/// What a node remembers of itself between starts.
+/// The identity and topology that a node persists across restarts.
 package struct PersistentState: Hashable, Sendable {
     package var id: NodeID
     package var bootEpoch: UInt64

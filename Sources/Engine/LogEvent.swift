@@ -1,5 +1,5 @@
-/// Something that happened and that an operator may want to know, as a value: the node says what,
-/// the runtime says when and writes it down. Keys and values of users appear at debug at most.
+/// A structured log event. The node creates it; the runtime adds the time and writes it. User keys
+/// and values may appear only at debug level.
 package struct LogEvent: Hashable, Sendable {
     package enum Level: UInt8, Comparable, CaseIterable, Sendable {
         case debug = 0
@@ -37,9 +37,9 @@ package struct LogEvent: Hashable, Sendable {
     }
 
     package var level: Level
-    /// Stable and constant, `member-joined`: what varies is in the fields.
+    /// A stable event name such as `member-joined`. Variable data belongs in `fields`.
     package var name: String
-    /// In the order in which they are written.
+    /// The event's fields, in output order.
     package var fields: [Field]
 
     package init(
@@ -51,7 +51,7 @@ package struct LogEvent: Hashable, Sendable {
     }
 }
 
-/// What a field of a log event holds.
+/// The value of a log event's field.
 package enum LogValue: Hashable, Sendable {
     case text(String)
     case integer(Int64)
@@ -59,7 +59,7 @@ package enum LogValue: Hashable, Sendable {
     /// Written in milliseconds.
     case duration(Duration)
 
-    /// Any value that can say what it is.
+    /// A text value from the description of `value`.
     package static func of(_ value: some CustomStringConvertible) -> LogValue {
         .text(value.description)
     }

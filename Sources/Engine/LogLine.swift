@@ -3,6 +3,7 @@ import GrepvineTransport
 
 /// Formats a log event as one line, without the line feed. The caller supplies the time.
 package enum LogLine {
+    /// Formats the event as text:
     /// `2026-01-02T03:04:05.678Z info  n1 member-joined member=n2 partitions=341`
     package static func text(_ event: LogEvent, node: String, at time: WallTime) -> [UInt8] {
         var line = Array(time.rfc3339.utf8)
@@ -69,7 +70,7 @@ package enum LogLine {
 }
 
 extension LogValue {
-    /// Without quotes. Durations are milliseconds with up to three decimals.
+    /// The value as unquoted text. Durations are in milliseconds with up to three decimals.
     package var plain: String {
         switch self {
         case .text(let text): return text
@@ -87,7 +88,7 @@ extension LogValue {
 }
 
 extension WallTime {
-    /// `2026-01-02T03:04:05.678Z`, in UTC. Years past 9999 or before 0 are not written right.
+    /// The time in UTC, such as `2026-01-02T03:04:05.678Z`. Valid only for the years 0 to 9999.
     package var rfc3339: String {
         let day = 86_400_000 as Int64
         let days = milliseconds >= 0 ? milliseconds / day : (milliseconds - day + 1) / day
@@ -100,8 +101,8 @@ extension WallTime {
         return "\(date)T\(hours):\(minutes):\(seconds).\(Self.digits(rest % 1000, 3))Z"
     }
 
-    /// Proleptic Gregorian date of a day counted from 1970. Years begin in March here, so that the
-    /// leap day comes last; 400 years are one era of 146,097 days.
+    /// Converts days since 1970-01-01 to a proleptic Gregorian date. The calculation starts years
+    /// in March, so that the leap day comes last; an era is 400 years or 146,097 days.
     private static func civil(_ days: Int64) -> (year: Int64, month: Int64, day: Int64) {
         let shifted = days + 719_468
         let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097

@@ -1,4 +1,4 @@
-/// Within the package the short names do.
+/// Short names for public types, for use within the package.
 package typealias Eviction = NodeEviction
 package typealias GossipEncryption = NodeGossipEncryption
 package typealias HintSettings = NodeHintSettings

@@ -43,15 +43,16 @@ extension Node {
         _modify { yield &context.effects }
     }
 
-    /// The time that this node goes by when the clocks of its machine say `raw`. The runtime asks
-    /// once a turn, and gives every event the answer.
+    /// Converts the machine's clock readings to cluster time and advances the node to it. The
+    /// runtime calls this once per event-loop iteration and passes the result with every event.
     package mutating func moment(_ raw: Moment) -> Moment {
         let now = context.time.moment(raw)
         replica.advance(to: now, &context)
         return context.now
     }
 
-    /// The wall time that this node goes by when its clocks say `raw`, without advancing the node.
+    /// Converts the machine's clock readings to the cluster's wall time, without advancing the
+    /// node.
     package func wall(at raw: Moment) -> WallTime {
         var time = context.time
         return time.moment(raw).wall

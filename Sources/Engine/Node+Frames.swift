@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// What peers send. What becomes of each kind of frame is said by its `PeerMessage`.
+/// Dispatch of frames from peers to the `PeerMessage` type of their kind.
 extension Node {
-    /// Whatever its bytes, a frame is understood, or counted and dropped.
+    /// Handles a frame from a peer. A malformed or unknown frame is counted and dropped.
     mutating func onFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID
     ) {
@@ -16,7 +16,8 @@ extension Node {
             return
         }
         if kind.servesClients { repair.lastServed = context.now.instant }
-        // A stamp too far ahead is not taken, and counted (V3); the frame may still be good.
+        // A timestamp too far in the future is counted and ignored (V3), but the frame is still
+        // processed.
         _ = context.clock.observe(HybridClock(rawValue: header.clock), at: context.now.wall)
         if let epoch = context.topology?.epoch, header.epoch > epoch {
             formation.pullTopology(from: peer, &context)

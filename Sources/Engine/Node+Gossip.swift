@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// What gossip learns, and what of it matters to the rest of the node.
+/// Connects the membership protocol to the rest of the node.
 extension Node {
-    /// Runs one step of the membership machine and carries out what it wants.
+    /// Runs one step of the membership state machine and applies its effects.
     mutating func gossiped(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
         var effects: [GossipEffect] = []
         context.gossip.latestBootEpoch = context.latestBootEpoch
@@ -31,7 +31,7 @@ extension Node {
         if changed { membersChanged() }
     }
 
-    /// A member's newest broadcast of one kind (S5). Kinds that this version does not know pass by.
+    /// Handles a member's latest broadcast of one kind (S5). Unknown kinds are ignored.
     private mutating func onBroadcast(_ broadcast: GossipBroadcast) {
         guard broadcast.kind == .topology, let news = TopologyNews(broadcast.payload) else {
             return
@@ -39,7 +39,8 @@ extension Node {
         formation.onTopologyNews(news, from: broadcast.origin.id, &context)
     }
 
-    /// Liveness moved, or metadata: peers, formation and topology follow.
+    /// Updates the peers, cluster formation and topology after a member's liveness or metadata has
+    /// changed.
     private mutating func membersChanged() {
         let away = context.peers.all.filter { $0.isLinked && !$0.isReachable }.map(\.id)
         context.updatePeers()
@@ -48,7 +49,7 @@ extension Node {
     }
 }
 
-/// `membership`: a `StreamMessage` of gossip, which decodes it.
+/// Carries a `GossipStreamMessage`, which the membership protocol decodes itself.
 enum MembershipMessage: PeerMessage {
     static let kind = PeerKind.membership
 

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Connections to peers come and go.
+/// Handling of established and broken peer connections.
 extension Node {
     mutating func linkUp(_ peer: NodeID, speaking version: UInt16) {
         guard let index = context.peers.position(of: peer), !context.peers.all[index].isLinked
@@ -27,8 +27,9 @@ extension Node {
         }
     }
 
-    /// A peer that was given up is there again, and its connection stood all the time: it was
-    /// stopped, or nothing came through. It missed as much as if the connection had broken.
+    /// Restarts anti-entropy and hinted handoff for a peer that was considered dead and is alive
+    /// again on the same connection. It was paused or partitioned, and has missed writes just as
+    /// after a disconnect.
     mutating func peerReturned(_ peer: NodeID) {
         if let index = context.peers.position(of: peer) {
             context.peers.all[index].route = RouteHealth()
@@ -40,7 +41,8 @@ extension Node {
         hints.welcome(peer, &context)
     }
 
-    /// The peer cannot be reached now: whatever waits for it is told so at once.
+    /// Marks a peer as disconnected and immediately fails or reroutes everything that is waiting
+    /// for it.
     mutating func linkDown(_ peer: NodeID) {
         guard let index = context.peers.position(of: peer) else { return }
         context.peers.all[index].isAwaited = false

@@ -7,7 +7,8 @@ package import GrepvineTransport
 /// Each method takes the whole node. The server keeps its node in a class property, where separate
 /// accesses to `replica` and `context` in one call would violate exclusivity.
 extension Node {
-    /// Reads if the level needs no other owner. The record is valid until the next mutation.
+    /// Reads from the local store if the consistency level needs no other replica. The record is
+    /// valid until the next mutation.
     @inline(__always)
     package mutating func readLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?
@@ -15,7 +16,7 @@ extension Node {
         replica.readLocally(key, partition, hash, level: level, &context)
     }
 
-    /// Writes if this node is the only owner of the key.
+    /// Writes to the local store if this node is the key's only owner.
     @inline(__always)
     package mutating func writeLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
@@ -25,14 +26,15 @@ extension Node {
             key, partition, hash, value: value, expiry: expiry, level: level, &context)
     }
 
-    /// Whether a GET or SET accesses the store at once, so that prefetching pays.
+    /// Whether a GET or SET accesses the local store immediately, which makes prefetching
+    /// worthwhile.
     package func usesStoreAtOnce(readingAt level: Consistency?) -> Bool {
         replica.usesStoreAtOnce(readingAt: level, context)
     }
 
-    /// Serves a frame of a client that coordinates its own reads and writes.
+    /// Serves a frame from a client that coordinates its own reads and writes.
     ///
-    /// - Parameter answered: the count at which an earlier call for this frame paused.
+    /// - Parameter served: The number of items served before an earlier call for this frame paused.
     package mutating func answerAsOwner(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after answered: Int,
         output: inout IOBuffer
@@ -49,7 +51,7 @@ extension Node {
         publishing.subscribe(client, to: kind, name, &context, &replica)
     }
 
-    /// Answers the handshake of a peer or client.
+    /// Validates the handshake of a peer or client and returns the reply.
     package mutating func greet(
         _ hello: Hello, from address: String
     ) -> Result<Welcome, RefusedError> {
@@ -69,13 +71,13 @@ extension Node {
 
 // The write-ahead log and checkpoints.
 extension Node {
-    /// Whether `keepAll` has anything to write.
+    /// Whether `drainUnpersisted` has anything to write.
     package var hasUnkept: Bool {
         replica.store.hasUnkept || !replica.fenceTable.changed.isEmpty
             || replica.persistence.hasUnloggedEvictions(replica.store)
     }
 
-    /// Passes on the bytes that were appended to the log since the last call.
+    /// Calls `body` with the bytes appended to the log since the last call.
     package mutating func keepAll(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {

@@ -2,10 +2,10 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineStorage
 
-/// Takes what `Formation` has decided to the other parts.
+/// Applies the decisions of `ClusterFormation` to the other components.
 extension Node {
-    /// With a stored topology the node comes back as itself; without seeds it forms a cluster of
-    /// one; otherwise it looks for others.
+    /// Starts the node. It adopts the stored topology if there is one, forms a single-node cluster
+    /// if it has no seeds, and otherwise looks for other nodes.
     mutating func start(with stored: Topology?) {
         if let topology = stored ?? formation.formAlone(&context) { adopt(topology) }
         if context.topology == nil { context.timers.add(.formation, due: context.now.instant) }
@@ -14,7 +14,7 @@ extension Node {
         context.persist()
     }
 
-    /// Replaces the topology if the new one is a later one of the same cluster.
+    /// Adopts `new` if it is a newer topology of this node's cluster.
     mutating func adopt(_ new: Topology) {
         guard formation.accepts(new, &context) else { return }
         writes.resumeAll(&context)
@@ -28,13 +28,13 @@ extension Node {
         }
     }
 
-    /// Forms a cluster, or asks a member that knows a newer topology for it.
+    /// Forms a cluster if possible, and requests the topology from members that have a newer one.
     mutating func seekTopology() {
         if let formed = formation.considerForming(&context, replica) { adopt(formed) }
         formation.followTopology(&context)
     }
 
-    /// While there is no topology, looks again every retry interval.
+    /// Retries cluster formation every retry interval until the node has a topology.
     mutating func formationDue() {
         guard context.topology == nil else { return }
         seekTopology()
@@ -43,9 +43,9 @@ extension Node {
         context.timers.add(.formation, due: context.now.instant + context.timeouts.retry)
     }
 
-    /// Begins anew under another member's id, with an empty store.
+    /// Restarts the node with an empty store, under the ID of the member that it replaces.
     private mutating func restart(as state: PersistentState) {
-        // The id that nobody needs any more says goodbye, and connections made under it end.
+        // Announce that the old ID leaves, and close the connections made under it.
         gossiped { $0.leave(now: $1, into: &$2) }
         context.effects.append(.peers([]))
         var configuration = configuration

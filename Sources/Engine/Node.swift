@@ -3,11 +3,12 @@ import GrepvineGossip
 package import GrepvineStorage
 import GrepvineTransport
 
-/// One node of the cluster as a value: an event and the time go in, effects come out (section 1).
-/// It never waits, reads a clock, rolls dice or opens anything; the server's runtime and the
-/// simulator drive the very same value.
+/// One cluster node as a deterministic state machine: it takes an event and the time, and produces
+/// effects. It never blocks, reads a clock, uses unseeded randomness or performs I/O, so the server
+/// and the simulator run the same code.
 ///
-/// Effects gather in `effects` and frames in the outboxes of `peers`, until the runtime takes them.
+/// Effects accumulate in `effects`, and frames in the peers' outboxes, until the runtime takes
+/// them.
 package struct Node: ~Copyable {
     /// State shared by the components: identity, clocks, peers, timers and pending output.
     package var context: NodeContext
@@ -18,56 +19,59 @@ package struct Node: ~Copyable {
     // The components. Each changes its own state, the context and the replica, and notifies the
     // others through `context.events`.
 
-    /// Coordinates writes (section 6).
+    /// Coordinates writes.
     var writes: Writes
-    /// Coordinates reads (section 7).
+    /// Coordinates reads.
     var reads: Reads
-    /// Answers Swift clients that ask the owners of a key themselves.
+    /// Serves Swift clients that contact the owners of a key directly.
     let directClients = DirectClients()
-    /// Atomic operations, scripts and transactions (C1–C5).
+    /// Runs atomic commands, scripts and transactions with Paxos (C1–C5).
     var operations = Operations()
-    /// FLUSHALL.
+    /// Coordinates FLUSHALL.
     var flushes = Flushes()
-    /// PUBLISH and SUBSCRIBE.
+    /// Delivers Pub/Sub messages and keyspace notifications.
     package var publishing = Publishing()
-    /// DBSIZE and SCAN.
+    /// Coordinates DBSIZE and SCAN.
     package var keyQueries = KeyQueries()
-    /// Greps of clients, and searches of this node's own replicas (G1–G4).
+    /// Coordinates greps for clients and searches this node's data (G1–G4).
     package var greps = Greps()
-    /// Makes the indexes that greps use.
+    /// Builds the trigram indexes for grep.
     var indexing = Indexing()
-    /// Hinted handoff: writes that other owners missed (H1, H2).
+    /// Stores and replays writes that other owners missed (H1, H2).
     var hints = Hints()
-    /// Anti-entropy: compares partitions with co-owners and exchanges what differs (A1–A3).
+    /// Compares partitions with their other owners and exchanges the differences (A1–A3).
     var repair: Repair
-    /// Copies partitions from co-owners after this node came back with less than it had (R5).
+    /// Copies partitions from their other owners after this node has lost data (R5).
     var recovery: Recovery
-    /// The stability fence: purges tombstones that all owners hold (T1–T5).
+    /// Advances the purge horizon and purges tombstones that all owners hold (T1–T5).
     var fences: Fences
-    /// Compares the wall clocks of the members (docs/decisions/0031).
+    /// Compares the wall clocks of the members (decision 0031).
     var clocks = Clocks()
-    /// The keys that gossip is sealed with (S6).
+    /// Keeps the gossip encryption keys in sync across the cluster (S6).
     var keyring = Keyrings()
-    /// How a node without a topology comes to one (P5).
+    /// Forms or joins a cluster and adopts new topologies (P5).
     var formation: Formation
-    /// Which datagrams are listened to (S6).
+    /// Applies encryption and replay checks to incoming gossip (S6).
     package internal(set) var gossipGuard: GossipGuard
-    /// Whether the memory limit keeps this node from taking writes.
+    /// Tracks whether the memory limit is causing writes to be rejected.
     var memory = MemoryWatch()
-    /// Scripts by the hash that clients name them by.
+    /// Scripts, by the SHA-1 hash that EVALSHA uses.
     package var scripts = ScriptCache()
 
-    /// The next request may be about the same key: operations wait for it, to be done in one step.
+    /// Set while more requests are about to follow. Atomic commands are held back meanwhile, so
+    /// that those on the same key share one Paxos round.
     package var isGathering = false
     private var nextUpkeep = Instant.start
     /// Keys of other owners at which this node has recently seen chunked collections.
     var longElsewhere: Set<KeyHash> = []
 
+    /// Creates and starts a node.
+    ///
     /// - Parameters:
-    ///   - state: what an earlier start left behind; the boot epoch in it is already raised.
-    ///   - seed: all the randomness that the node will ever have.
-    ///   - keeper: has a copy of the node's records; nil for a node that has them in memory only.
-    ///   - kept: the records that an earlier start left behind.
+    ///   - state: The state persisted by the previous boot, with the boot epoch already raised.
+    ///   - seed: The seed for all of the node's randomness.
+    ///   - segmentLog: The on-disk log of the node's records; nil for an in-memory node.
+    ///   - persisted: The records persisted by the previous boot.
     package init(
         configuration: NodeConfiguration, state: PersistentState, seed: UInt64, now: Moment,
         keeper: (any SegmentKeeper)? = nil, kept: KeptRecords? = nil
@@ -107,7 +111,7 @@ package struct Node: ~Copyable {
         start(with: state.topology)
     }
 
-    /// The one entrance. What follows from the event lies in `effects` and the outboxes.
+    /// Handles one event, leaving the resulting output in `effects` and the outboxes.
     package mutating func handle(_ event: Event, at now: Moment) {
         replica.advance(to: now, &context)
         switch event {
@@ -145,16 +149,17 @@ package struct Node: ~Copyable {
         replica.tellDecisions(&context)
     }
 
-    /// No further request follows for now.
+    /// Ends a batch of requests and starts the atomic commands that were held back.
     package mutating func endGathering() {
         let hasGathered = isGathering || !operations.ready.isEmpty
         isGathering = false
         if hasGathered { startReady() }
     }
 
-    /// Begins what waits for others that have ended, or for more of its kind.
+    /// Starts the atomic commands and requests that were held back for batching or for an earlier
+    /// request on their key.
     private mutating func startReady() {
-        // What ends lets others begin, which may end at once.
+        // Finishing one request can unblock others, which may also finish immediately.
         repeat {
             while let key = operations.ready.popLast() {
                 operations.startRound(on: key, &context, &replica)
@@ -164,10 +169,11 @@ package struct Node: ~Copyable {
         } while !operations.ready.isEmpty
     }
 
-    /// Takes the events of parts to the parts that they concern, each with all that follows from it
-    /// before the next.
+    /// Delivers the queued internal events depth-first: all events caused by one are handled before
+    /// the next.
     ///
-    /// - Parameter start: where those begin that are passed on; the ones before it are under way.
+    /// - Parameter start: Index of the first event to deliver. Earlier events belong to an
+    ///   enclosing call.
     mutating func passOn(from start: Int = 0) {
         guard start < context.events.count else { return }
         var next = start
@@ -218,16 +224,16 @@ package struct Node: ~Copyable {
         }
     }
 
-    /// When to send `.wake`, unless something else happens before.
+    /// When the runtime must next deliver `.wake`. Any event can change this time.
     package var nextWake: Instant {
-        // In pairs: `min` of more than three values allocates.
+        // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
         next = min(next, reads.hedging.next)
         next = min(next, min(recovery.nextRound, repair.nextDue))
         return min(min(next, nextUpkeep), min(replica.upkeep.next, nextOrdinary))
     }
 
-    /// When some ordinary read or write has waited too long.
+    /// When the oldest pending fast-path read or write reaches the retry timeout.
     private var nextOrdinary: Instant {
         let write = writes.ordinary.oldest.map { writes.ordinary[$0].began } ?? .distantFuture
         let read = reads.ordinary.oldest.map { reads.ordinary[$0].began } ?? .distantFuture
@@ -310,20 +316,22 @@ package struct Node: ~Copyable {
 }
 
 extension Moment {
-    /// What had expired by then has expired on every clock that is right to within half a second.
-    /// Readers are told at once; only from then on the value itself is given up.
+    /// The wall time minus one second. An expiry before this time has passed on every clock that is
+    /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
+    /// discarded only after this margin.
     var certainlyPast: WallTime { wall + .seconds(-1) }
 }
 
-/// What may come due. The thing itself may be long gone by then.
+/// Identifies the work to resume when a timer fires. Timers are never cancelled, so that work may
+/// already have finished.
 enum Deadline {
     case write(UInt64)
     case read(UInt64)
-    /// Owners of a write may say more now.
+    /// Queries a write's replicas again, since they may now be able to reply.
     case askAgain(UInt64)
-    /// Operations on a key go on after others were ahead of them.
+    /// Retries the atomic commands on a key after they were preempted.
     case operation(Key)
-    /// A program begins anew.
+    /// Restarts a transaction.
     case program(UInt64)
     case handed(UInt64)
     case flush(UInt64)

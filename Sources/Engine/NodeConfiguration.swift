@@ -1,55 +1,86 @@
 public import GrepvineDistCore
 package import GrepvineGossip
 
-/// Everything that a node is told before it starts. Cluster-wide values (`cluster`, `replicas`)
-/// must agree on all nodes; the rest may differ.
+/// The settings of one node, fixed when it starts. `cluster` and `replicas` must be the same on all
+/// nodes.
 public struct NodeConfiguration: Sendable {
+    /// The cluster name. Nodes with different cluster names reject each other. Default: `grepvine`.
     public var cluster = "grepvine"
-    /// Unique in its cluster; empty for the host's name and the port.
+    /// The node's name, unique within the cluster. If empty (the default), it is derived from the
+    /// host name and port.
     public var name = ""
-    /// Where peers reach this node: RPC on TCP and gossip on UDP, same number.
+    /// The address at which peers reach this node. RPC (TCP) and gossip (UDP) use the same port.
+    /// Default: `127.0.0.1:7946`.
     public var address = GrepvineAddress(host: "127.0.0.1", port: 7946)
+    /// The Redis port advertised to peers and clients; 0 for none. The server sets it to the port
+    /// that it listens on.
     public var respPort: UInt16 = 0
+    /// The HTTP port advertised to peers and clients; 0 for none. The server sets it to the port
+    /// that it listens on.
     public var httpPort: UInt16 = 0
+    /// Addresses of nodes to contact to join the cluster. If empty (the default), a new node forms
+    /// a single-node cluster.
     public var seeds: [GrepvineAddress] = []
-    /// The dead member whose place this node takes when it is no member itself; nil for the one
-    /// that had its name.
+    /// The name of the dead member that this node replaces; ignored once the node has joined. If
+    /// nil (the default), the node replaces a dead member with its own name.
     public var replaces: String?
-    /// How many nodes must see one another before a new cluster forms (P5); nil joins only.
+    /// The number of nodes that must see one another to form a new cluster. If nil (the default), a
+    /// node with seeds only joins an existing cluster.
     public var expected: Int?
+    /// The replication factor: the number of nodes that store each key. Default: 3.
     public var replicas = 3
+    /// The consistency level of reads that do not specify one. Default: `quorum`.
     public var readConsistency = GrepvineConsistency.quorum
+    /// The consistency level of writes that do not specify one. Default: `quorum`.
     public var writeConsistency = GrepvineConsistency.quorum
+    /// The node's rack or availability zone. Replicas of a key go to different zones where
+    /// possible. Default: empty, for none.
     public var zone = ""
-    /// Nodes with one label share a machine; empty for the host's name.
+    /// Identifies the node's machine; replicas of a key go to different machines where possible. If
+    /// empty (the default), the host name is used.
     public var host = ""
+    /// The node's share of the partitions, relative to the weights of the other nodes. Default:
+    /// 100.
     public var weight: UInt16 = 100
+    /// How the node handles Redis commands for keys that it does not own. Default: `proxy`.
     public var respMode = RESPMode.proxy
+    /// Which peers receive compressed messages. Default: `zones`.
     public var compression = Compression.zones
-    /// Quiet segments get an index, so that a grep need not read all of them.
+    /// Whether to build trigram indexes for data that has stopped changing, so that a grep scans
+    /// less. Default: true.
     public var indexesForGrep = true
-    /// Bytes of text that an index tells apart.
+    /// Size in bytes of the blocks that a trigram index distinguishes.
     package var indexUnitSize = 8 << 10
+    /// Limits on sizes, memory and concurrency.
     public var limits = NodeLimits()
+    /// Timeouts for reads, writes and greps.
     public var timeouts = NodeTimeouts()
+    /// Settings for hinted handoff.
     public var hints = NodeHintSettings()
+    /// Settings for anti-entropy.
     public var repair = NodeRepairSettings()
     package var gossip = GossipConfiguration.lan
+    /// The gossip encryption mode. The server overwrites it with the mode from its own
+    /// configuration.
     public var gossipEncryption = NodeGossipEncryption.off
-    /// Names of the gossip keys that the node starts with; nil without any.
+    /// The IDs of the gossip keys at startup; nil if there are none.
     package var keyring: Keyring?
-    /// Whether clients may have the runtime disturb the traffic with peers.
+    /// Whether clients may inject faults into this node's peer traffic (`grepvine chaos`). Default:
+    /// false.
     public var allowsChaos = false
-    /// Nil rejects scripts. `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
+    /// The engine that runs scripts. If nil (the default), scripts are rejected.
+    /// `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
     public var scriptEngine: NodeScriptEngine?
-    /// A fault on purpose, so that the simulator can show that it would find it.
+    /// A deliberate bug, used to verify that the simulator's checks detect it.
     package var plantedBug: PlantedBug?
-    /// What `config show` prints for a running node, in order.
+    /// The settings that `config show` prints for a running node, in order.
     package var settings: [SettingValue] = []
 
     public init() {}
 
-    /// Sets the pace of failure detection: `local`, `lan` or `wan`; others change nothing.
+    /// Selects the timing of failure detection.
+    ///
+    /// - Parameter name: `local`, `lan` (the default) or `wan`. Any other name selects `lan`.
     public mutating func use(gossipPreset name: String) {
         switch name {
         case "local": gossip = .local
@@ -58,100 +89,119 @@ public struct NodeConfiguration: Sendable {
         }
     }
 
+    /// Deliberate bugs that the simulator can enable. Each violates one guarantee.
     package enum PlantedBug: String, Sendable, CaseIterable {
-        /// A replica that refused a write as older counts as one that took it (against W1).
+        /// A replica that rejected a write as superseded is counted as an acknowledgement (violates
+        /// W1).
         case countSupersededAsAck
-        /// A coordinator keeps other bytes than it sends to the other owners (against V2).
+        /// The coordinator stores different bytes than it sends to the other owners (violates V2).
         case equalVersionDifferentBytes
-        /// Tombstones go when they are a second old, whoever has not seen them (against T1).
+        /// Tombstones are purged after one second, even if an owner has not seen them (violates
+        /// T1).
         case ageBasedPurge
-        /// A write that comes late is taken though its fence has passed, as a hint would be that is
-        /// replayed after the purge (against T2).
+        /// A write below the purge horizon is accepted, such as a hint replayed after the purge
+        /// (violates T2).
         case replayAfterPurge
-        /// An owner does not tell readers what it let go of for room (against E1).
+        /// An owner does not report its evictions to reads (violates E1).
         case forgottenEvictions
-        /// An owner searches what it holds for whoever has seen something newer (against G4).
+        /// An owner runs a search although it lacks a version that the client has seen (violates
+        /// G4).
         case blindSearches
-        /// An owner promises an operation to keep older writes out, and does not (against C2).
+        /// An owner accepts writes older than the ballot that it has promised (violates C2).
         case forgottenPromises
-        /// An operation whose leader was lost is done anew, whether it counted or not (against C6).
+        /// An atomic command whose proposer failed is run again, even if it was already applied
+        /// (violates C6).
         case repeatedOperations
-        /// A program writes its keys without a commit record (against 0037).
+        /// A transaction writes its keys without a commit record (violates decision 0037).
         case halfPrograms
-        /// Answers leave before what they rest on is written to the disk (against D1).
+        /// Replies are sent before the records that they depend on are written to disk (violates
+        /// D1).
         case unwrittenAnswers
-        /// What another owner lacks is taken for deleted (against section 5).
+        /// A record that another owner lacks is treated as deleted, although no tombstone exists.
         case absenceDeletes
     }
 
-    /// Which frames to peers have bodies above a kilobyte compressed.
+    /// Selects the peers to which message bodies above about 1 KiB are sent compressed.
     public enum Compression: String, Sendable, CaseIterable {
+        /// Never compresses.
         case none
-        /// To peers in another zone, where bytes cost more than time.
+        /// Compresses for peers in another zone, where bandwidth costs more than CPU time. Both
+        /// nodes must have a zone.
         case zones
+        /// Compresses for all peers.
         case all
     }
 
-    /// How a node answers a Redis client for a key that it does not own.
+    /// How a node handles a Redis command for a key that it does not own.
     public enum RESPMode: String, Sendable, CaseIterable {
-        /// Any node serves any key.
+        /// The node serves any key, contacting its owners on the client's behalf.
         case proxy
-        /// MOVED to the owner, as Redis Cluster does.
+        /// The node redirects the client to an owner with MOVED, as Redis Cluster does.
         case cluster
     }
 }
 
-/// Bounds: past each of them the answer is `overloaded` or an error, never growth (W6).
+/// Limits on a node's sizes, memory and concurrency. At a limit the node rejects or drops work
+/// instead of using more memory.
 public struct NodeLimits: Sendable {
-    /// Bytes of a value.
+    /// Maximum size of one value in bytes. Default: 8 MiB.
     public var value = 8 << 20
-    /// Bytes of a piece of a list. A list is kept in pieces when it has more than two and a half of
-    /// them.
+    /// Target size in bytes of one chunk of a large collection. A list is chunked once it exceeds
+    /// 2.5 times this size.
     package var listPiece = 32 << 10
-    /// Bytes of records and index in memory; nil for no limit.
+    /// Maximum memory for records and indexes in bytes; nil for no limit. Default: 1 GiB.
     public var memory: Int? = 1 << 30
+    /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
-    /// Evictions that are remembered for each partition; nil for as many as the memory allows.
+    /// Number of evictions remembered per partition; nil for as many as memory allows.
     package var evictionsRemembered: Int?
-    /// Operations that wait for other owners, and the bytes of their records.
+    /// Maximum number of operations waiting for replies from other replicas. Default: 65,536.
     public var pendingOperations = 65_536
+    /// Maximum bytes of records held by operations that wait for other replicas. Default: 256 MiB.
     public var pendingBytes = 256 << 20
-    /// Bytes that wait to be sent to one peer.
+    /// Maximum bytes queued for one peer; further messages are dropped. Default: 64 MiB.
     public var outboxBytes = 64 << 20
-    /// Bytes that wait to be read by one client before it is cut off.
+    /// Maximum bytes of unread replies for one client, above which it is disconnected. Default: 64
+    /// MiB.
     public var outputBytes = 64 << 20
-    /// Streams of hits that clients have open on one node.
+    /// Maximum number of greps that this node coordinates at once. Default: 64.
     public var grepStreams = 64
-    /// Searches of its own replicas that a node runs or keeps waiting.
+    /// Maximum number of running or queued searches of this node's own data. Default: 64.
     public var searches = 64
-    /// Bytes that one search may look at; nil for all.
+    /// Maximum bytes that one search may scan on this node, beyond which the result is marked
+    /// incomplete. Default: nil, for no limit.
     public var searchBytes: Int?
-    /// Documents in one batch of a search; a client gets twice as many.
+    /// Maximum documents in one batch from a replica. Batches to clients hold twice as many.
     package var searchBatch = 128
 
     public init() {}
 }
 
-/// What happens when memory is full (E1).
+/// The policy that a node applies when it reaches its memory limit, like Redis's
+/// `maxmemory-policy`.
 public enum NodeEviction: String, Sendable, CaseIterable {
-    /// Values that nobody read lately are left to the disk. Without a data directory writes are
-    /// refused as overloaded.
+    /// Never evicts. With a data directory, values that were not read recently are kept on disk
+    /// only; without one, writes are rejected as overloaded.
     case noeviction
-    /// Values that nobody read lately are forgotten.
+    /// Evicts values that were not read recently, using S3-FIFO (Yang et al., SOSP 2023).
     case s3fifo
 }
 
-/// How long things may take.
+/// A node's timeouts for reads, writes and greps.
 public struct NodeTimeouts: Sendable {
-    /// A data operation, unless the client's deadline is shorter.
+    /// The time limit for a read or write, unless the client's deadline is shorter. Default: 5
+    /// seconds.
     public var operation = Duration.seconds(5)
-    /// An owner that did not answer is asked again after this long.
+    /// The interval after which a request to an unresponsive replica is retried. Default: 500 ms.
     public var retry = Duration.milliseconds(500)
-    /// A grep, unless the client's deadline is shorter.
+    /// The time limit for a grep whose client sets no deadline. Capped at 10 minutes. Default: 30
+    /// seconds.
     public var grep = Duration.seconds(30)
-    /// An owner that lets a search wait for so long gets competition, unless all take long.
+    /// The minimum wait for a replica's grep results before other replicas are asked too. The wait
+    /// is longer if all replicas are slow. Default: 1 second.
     public var grepHedge = Duration.seconds(1)
-    /// A stream of hits that nobody reads is closed.
+    /// The time after which a grep stream that its client does not read is closed. Default: 60
+    /// seconds.
     public var idleStream = Duration.seconds(60)
 
     public init() {}

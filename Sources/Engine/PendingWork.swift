@@ -1,26 +1,28 @@
 import GrepvineDistCore
 
-/// What a node has under way. Nothing of it stays when clients are quiet and peers answer.
+/// Counts of a node's in-flight work. All drop to zero when clients are idle and peers are
+/// responsive.
 package struct PendingWork: Hashable, Sendable {
     package var writes = 0
-    /// Bytes of the records of those writes.
+    /// Total size in bytes of the pending writes' records.
     package var writeBytes = 0
-    /// Writes kept for owners that missed them.
+    /// Hints stored for owners that missed writes.
     package var hints = 0
     package var reads = 0
-    /// Atomic operations that this node leads or has handed on, and promises to others.
+    /// Atomic commands that this node is proposing or has forwarded, plus its outstanding Paxos
+    /// promises.
     package var operations = 0
-    /// Partitions that wait to be copied from a co-owner or are being copied.
+    /// Partition transfers for recovery that are queued or running.
     package var pulls = 0
-    /// Exchanges of what two owners lack of each other.
+    /// Anti-entropy exchanges in progress.
     package var exchanges = 0
-    /// Partitions in which some owner seems to be behind.
+    /// Partitions in which some owner may be missing writes.
     package var dirty = 0
-    /// Rounds of the stability fence.
+    /// Rounds in progress that advance the purge horizon.
     package var rounds = 0
-    /// Streams of hits of this node's clients.
+    /// Greps that this node is coordinating.
     package var streams = 0
-    /// Searches of its own replicas.
+    /// Searches of this node's own data.
     package var searches = 0
     package var keyQueries = 0
 

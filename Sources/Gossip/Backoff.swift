@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// Pauses that double up to a bound, each shortened by up to a quarter so that nodes fall out of
-/// step with one another.
+/// Exponential backoff with an upper limit. Each delay is shortened by a random jitter of up to 25%
+/// so that nodes do not retry in lockstep.
 struct Backoff: Hashable, Sendable {
     private(set) var next: Instant
     private var delay: Duration
@@ -17,6 +17,6 @@ struct Backoff: Hashable, Sendable {
         delay = min(delay * 2, bound)
     }
 
-    /// Not later than this.
+    /// Moves the next attempt forward to `limit` if it is scheduled later than that.
     mutating func hasten(to bound: Instant) { next = min(next, bound) }
 }

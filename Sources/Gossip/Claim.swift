@@ -1,16 +1,18 @@
 package import GrepvineDistCore
 
-/// What one node tells another about a member: its standing, always with name and address so that
-/// whoever never heard of the member can remember it (S2), and its metadata when that is the news.
+/// A gossiped statement about one member: its state and, optionally, its metadata. Every update
+/// carries the name and address, so that a receiver can add a member that it does not know yet
+/// (S2).
 ///
-/// Claims merge like a lattice: in any order, any number of times, the same view comes out.
+/// Merging updates is commutative and idempotent: any order and any repetition give the same view.
 package struct Claim: Hashable, Sendable {
     package var id: NodeID
-    /// Name and address are fixed for one boot epoch.
+    /// The member's name. Name and address do not change within a boot epoch.
     package var name: String
     package var address: Address
     package var standing: Standing
-    /// Who failed to reach it, at most `GossipLimit.accusers`; empty unless suspect.
+    /// The nodes that failed to reach the member, at most `GossipLimit.maxAccusers`. Empty unless
+    /// the member is suspect.
     package var accusers: [NodeID]
     package var profile: Profile?
 

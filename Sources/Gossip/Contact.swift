@@ -1,26 +1,30 @@
 import GrepvineDistCore
 
-/// Addresses given by the operator: contacted at the start, again while nobody is known, and
-/// slowly for as long as one has not answered, so that two islands that name each other merge.
+/// The seed addresses configured by the operator. Seeds are contacted at startup, repeatedly while
+/// the node is isolated, and at a low rate for as long as a seed has not replied, so that two
+/// separate groups that list each other as seeds merge.
 ///
-/// A name stands for all the addresses that it resolves to. It is resolved at the start, again and
-/// again while the node is isolated, and rarely otherwise: names of changing sets of nodes are
-/// followed, and addresses that are gone are dropped.
+/// A hostname stands for all the addresses that it resolves to. Hostnames are resolved at startup,
+/// often while the node is isolated, and rarely otherwise, so the list follows DNS changes and
+/// drops addresses that have disappeared.
 struct SeedContacts: Sendable {
+    /// One seed address and its retry state.
     struct Seed: Sendable {
         let address: Address
-        /// The name that led here; nil for what the operator gave as an address.
+        /// The hostname that resolved to this address; nil if the operator gave a literal address.
         let name: Address?
         var lastSent: Instant?
         var delay: Duration
-        /// Who answered there; the seed is content while that member is live.
+        /// The member that replied from this address. The seed is not contacted while that member
+        /// is live.
         var answeredBy: NodeID?
     }
 
+    /// A seed that was configured as a hostname and must be resolved.
     struct Name: Sendable {
         let address: Address
         var lastAsked: Instant?
-        /// The name resolves to this node, and perhaps to others too.
+        /// Whether this node's own address is among those that the hostname resolves to.
         var leadsHome = false
     }
 
@@ -40,15 +44,15 @@ struct SeedContacts: Sendable {
 
     var isEmpty: Bool { seeds.isEmpty && names.isEmpty }
 
-    /// When name `index` is to be resolved, if `pause` is long enough at present.
+    /// Returns when the hostname at `index` is next resolved, given the current `interval`.
     func nameDue(_ index: Int, pause: Duration) -> Instant {
         names[index].lastAsked.map { $0 + pause } ?? Instant(nanoseconds: .min)
     }
 
     mutating func asked(_ index: Int, now: Instant) { names[index].lastAsked = now }
 
-    /// Replaces what the name stood for. Addresses that stay keep their pace. A name that leads
-    /// nowhere keeps what it led to.
+    /// Replaces the addresses of a hostname with a new DNS result. Addresses that remain keep their
+    /// backoff. An empty result leaves the previous addresses in place.
     mutating func resolved(_ name: Address, to addresses: [Address], except own: Address) {
         guard names.contains(where: { $0.address == name }), !addresses.isEmpty else { return }
         for index in names.indices where names[index].address == name {
@@ -61,7 +65,7 @@ struct SeedContacts: Sendable {
         }
     }
 
-    /// When seed `index` is to be contacted, if `bound` is the longest pause at present.
+    /// Returns when the seed at `index` is next contacted, with its backoff capped at `maxDelay`.
     func due(_ index: Int, bound: Duration) -> Instant {
         guard let sent = seeds[index].lastSent else { return Instant(nanoseconds: .min) }
         return sent + min(seeds[index].delay, bound)
@@ -79,25 +83,28 @@ struct SeedContacts: Sendable {
 }
 
 extension Address {
-    /// Digits and dots, or anything with a colon: nothing to resolve.
+    /// Whether the host is an IP address that needs no DNS lookup: only digits and dots, or any
+    /// text with a colon.
     package var isLiteral: Bool {
         host.contains(":") || host.utf8.allSatisfy { $0 == 0x2e || (0x30...0x39).contains($0) }
     }
 }
 
-/// Pulls under way: who was asked what, so that only an answer that was asked for is followed up.
+/// Tracks in-flight pull requests for a peer's member table, so that only a reply to one of them
+/// can trigger a follow-up request.
 struct Pulls: Sendable {
+    /// A pull request that is waiting for its reply.
     struct Pull: Sendable {
         let nonce: UInt64
-        /// The seed that it went to.
+        /// The seed that the request was sent to, if any.
         let seed: Address?
-        /// One page is enough.
+        /// Whether the request only introduces the two nodes, so that no further page is pulled.
         let isIntroduction: Bool
     }
 
     static let limit = 32
     private var open: [Pull] = []
-    /// Pace of pulls because of differing digests.
+    /// The earliest time at which a digest mismatch may start another state sync.
     var nextSync = Instant(nanoseconds: .min)
     var syncDelay: Duration
 

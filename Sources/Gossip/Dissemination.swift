@@ -1,35 +1,38 @@
 import GrepvineDistCore
 
-/// News about members, waiting to ride on the next packets. The least-sent goes first, so fresh
-/// news outruns old news (SWIM §4.1).
+/// Queue of membership updates waiting to be piggybacked on outgoing packets. The update that was
+/// sent least often goes first, so new updates spread ahead of old ones (SWIM §4.1).
 ///
-/// Only who and what is queued; the claim itself is taken from the table when it is sent, so what
-/// goes out is never older than what is known.
+/// Only the member id and the kind of update are queued. The content is read from the member table
+/// at send time, so it is never stale.
 struct Dissemination: Sendable {
+    /// The content that a queued update carries.
     enum Kind: Sendable {
-        /// Alive, suspect, dead or left.
+        /// The member's state only: alive, suspect, dead or left.
         case standing
-        /// The standing with the metadata.
+        /// The member's state and its metadata.
         case profile
     }
 
+    /// Identifies a queued update by member and kind.
     struct Topic: Hashable, Sendable {
         let id: NodeID
         let kind: Kind
     }
 
-    /// At most one entry per member and kind: the queue is O(members), never a log (S5).
+    /// Holds at most one entry per member and kind, so the queue is O(members) (S5).
     private var queue = SendQueue<Topic>()
     private var stamps: Int64 = 0
 
     var isEmpty: Bool { queue.isEmpty }
 
-    /// In the order of sending.
+    /// The queued updates in send order.
     var topics: [Topic] { queue.entries.map(\.item) }
 
     var count: Int { queue.entries.count }
 
-    /// Among equally often sent ones the newest goes first.
+    /// Queues an update, replacing any for the same member and kind. Among updates with equal
+    /// transmit counts, the newest goes first.
     mutating func enqueue(_ id: NodeID, _ kind: Kind) {
         let topic = Topic(id: id, kind: kind)
         queue.removeAll { $0 == topic }
@@ -44,20 +47,21 @@ struct Dissemination: Sendable {
     }
 }
 
-/// User broadcasts waiting to ride along: the newest of each member and kind (S5). Bounded: past
-/// the bound what was sent the most is dropped.
+/// Queue of user broadcasts waiting to be piggybacked, holding only the newest per origin and kind
+/// (S5). When the queue is full, the broadcast that was sent most often is dropped.
 struct BroadcastQueue: Sendable {
     static let capacity = 1024
     private var queue = SendQueue<GossipBroadcast>()
     private var stamps: Int64 = 0
-    /// Broadcasts that found no room, counted when they push others out.
+    /// The number of broadcasts dropped because the queue was full.
     private(set) var dropped = 0
 
     var isEmpty: Bool { queue.isEmpty }
 
     var count: Int { queue.entries.count }
 
-    /// Among equally often sent ones the oldest goes first.
+    /// Queues a broadcast, replacing any of the same origin and kind. Among broadcasts with equal
+    /// transmit counts, the oldest goes first.
     mutating func enqueue(_ broadcast: GossipBroadcast) {
         queue.removeAll { $0.origin.id == broadcast.origin.id && $0.kind == broadcast.kind }
         if count == Self.capacity {

@@ -1,10 +1,10 @@
 package import GrepvineDistCore
 
-/// What a user broadcast is about. Members that do not know a kind still pass it on.
+/// The type tag of a user broadcast. Members also forward kinds that they do not recognise.
 package struct BroadcastKind: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt8
 
-    /// Nil from `GossipLimit.broadcastKinds` on.
+    /// Returns nil unless `rawValue` is below `GossipLimit.broadcastKinds`.
     package init?(rawValue: UInt8) {
         guard rawValue < GossipLimit.broadcastKinds else { return nil }
         self.rawValue = rawValue
@@ -12,19 +12,19 @@ package struct BroadcastKind: RawRepresentable, Hashable, Sendable {
 
     private init(_ number: UInt8) { rawValue = number }
 
-    /// The epoch and digest of a topology that the sender holds (P3).
+    /// Announces the epoch and digest of the sender's topology (P3).
     package static let topology = BroadcastKind(1)
 }
 
-/// The newest word of a node about one kind of thing, to all others, best effort: one that is
-/// overtaken by a newer one of its kind on the way is dropped (S5). Ordered and acknowledged
-/// delivery is not its business; whoever needs certainty repeats itself.
+/// A best-effort user message from one node to all others, piggybacked on gossip. A newer broadcast
+/// of the same origin and kind replaces an older one in transit (S5). Delivery is neither ordered
+/// nor acknowledged; a sender that needs certainty must repeat the broadcast.
 package struct GossipBroadcast: Hashable, Sendable {
     package var origin: Identity
     package var kind: BroadcastKind
-    /// Counts the origin's broadcasts in this life, from 1.
+    /// The origin's broadcast counter, which starts at 1 in each boot epoch.
     package var sequence: UInt64
-    /// At most `GossipLimit.broadcast` bytes.
+    /// At most `GossipLimit.maxBroadcastSize` bytes.
     package var payload: [UInt8]
 
     package init(origin: Identity, kind: BroadcastKind, sequence: UInt64, payload: [UInt8]) {
@@ -54,13 +54,13 @@ package struct GossipBroadcast: Hashable, Sendable {
     }
 }
 
-/// The newest broadcast heard of each kind from one origin, so that each is handed up once and an
-/// old one never after a new one.
+/// Tracks the highest sequence number per kind from one origin, so that each broadcast is delivered
+/// at most once and never after a newer one.
 struct BroadcastWindow: Sendable {
     private var bootEpoch: UInt64 = 0
     private var newest = [UInt64](repeating: 0, count: Int(GossipLimit.broadcastKinds))
 
-    /// Whether it is news.
+    /// Records a broadcast and returns whether it is newer than all previous ones of its kind.
     mutating func admit(_ broadcast: GossipBroadcast) -> Bool {
         guard broadcast.origin.bootEpoch >= bootEpoch else { return false }
         if broadcast.origin.bootEpoch > bootEpoch {

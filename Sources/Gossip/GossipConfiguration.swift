@@ -1,43 +1,48 @@
-/// Timing and sizes of the membership protocol. Every node of a cluster should run the same ones.
+/// Timeouts and size limits of the membership protocol. All nodes of a cluster should use the same
+/// values.
 package struct GossipConfiguration: Hashable, Sendable {
-    /// One member is probed per interval, round robin in a shuffled order.
+    /// The SWIM protocol period. One member is probed per interval, round-robin in shuffled order.
     package var probeInterval: Duration
-    /// Wait for a direct ack before asking others; at most half of `probeInterval`, so that the
-    /// indirect ack has as long again.
+    /// How long to wait for a direct ack before probing indirectly. At most half of
+    /// `probeInterval`, so that the indirect probe has at least as much time.
     package var probeTimeout: Duration
-    /// Members asked to probe on one's behalf.
+    /// The number of members that are asked to probe a target indirectly (k in SWIM).
     package var indirectProbes = 3
-    /// Shortest suspicion in probe intervals, times max(1, log10 n).
+    /// The minimum suspicion timeout in probe intervals, before scaling by max(1, log10 n) for n
+    /// live members.
     package var suspicionMultiplier = 4
-    /// Longest suspicion as a multiple of the shortest.
+    /// The maximum suspicion timeout as a multiple of the minimum.
     package var suspicionStretch = 6
-    /// Independent confirmations that bring a suspicion down to its shortest.
+    /// The number of independent confirmations that reduce the suspicion timeout to its minimum.
     package var confirmations = 2
-    /// A node in trouble stretches its probe interval and timeout up to so many times.
+    /// The largest factor by which an unhealthy node multiplies its probe interval and timeout.
     package var localHealthLimit = 8
-    /// All of it, except in experiments.
+    /// The enabled Lifeguard extensions. Only experiments disable any.
     package var lifeguard = Lifeguard.whole
-    /// Pause between rounds of gossip while there is something to say.
+    /// The interval between gossip rounds while updates or broadcasts are queued.
     package var gossipInterval: Duration
     package var gossipPeers = 3
-    /// Times ceil(log10(n + 1)): how often one piece of news is sent by one node.
+    /// Each node sends an update this many times ceil(log10(n + 1)), for n live members.
     package var retransmitMultiplier = 4
-    /// Bytes of a datagram's payload, within one Ethernet frame.
+    /// The maximum UDP payload in bytes, chosen to fit one Ethernet frame.
     package var packetLimit = 1400
-    /// Back-off of a seed that has not answered; the second bound holds while isolated, the third
-    /// once some other member is known.
+    /// The initial retry delay for a seed that has not replied. The delay doubles up to
+    /// `maxSeedRetryDelayIsolated`, or up to `maxSeedRetryDelayConnected` once another member is
+    /// live.
     package var seedRetryMinimum = Duration.milliseconds(250)
     package var seedRetryMaximum = Duration.seconds(5)
     package var seedRetryConnected = Duration.seconds(30)
-    /// Pause between resolving a seed's name while isolated, and otherwise.
+    /// The interval between DNS lookups of a seed hostname while no other member is live.
     package var resolveIsolated = Duration.seconds(15)
     package var resolveConnected = Duration.seconds(60)
-    /// Back-off of probes to dead members, which never stop (S3).
+    /// The initial delay between probes of a dead member. The delay doubles up to
+    /// `maxDeadProbeDelay`, and probing continues for as long as the member is in the table (S3).
     package var deadProbeMinimum = Duration.seconds(1)
     package var deadProbeMaximum = Duration.seconds(30)
-    /// Memory of dead and departed members that are not kept.
+    /// How long a dead or departed member stays in the table, unless it is pinned.
     package var forgetAfter = Duration.seconds(24 * 3600)
-    /// Members remembered in all; beyond it newcomers are refused.
+    /// The maximum size of the member table. When it is full and no dead or departed member can be
+    /// dropped, new members are rejected.
     package var maximumMembers = 4096
 
     package init(probeInterval: Duration, probeTimeout: Duration, gossipInterval: Duration) {
@@ -46,8 +51,8 @@ package struct GossipConfiguration: Hashable, Sendable {
         self.gossipInterval = gossipInterval
     }
 
-    /// Several nodes on one machine: tests and `dev`. A crash among three is known in about a
-    /// second.
+    /// Preset for several nodes on one machine, as in tests and `grepvine dev`. A three-node
+    /// cluster detects a crash in about a second.
     package static let local: GossipConfiguration = {
         var local = GossipConfiguration(
             probeInterval: .milliseconds(200), probeTimeout: .milliseconds(100),
@@ -61,13 +66,13 @@ package struct GossipConfiguration: Hashable, Sendable {
         return local
     }()
 
-    /// One site. A crash among three is known after about 2.5 s when a broken connection hints at
-    /// it (`Membership.suspect`) and about 3.5 s when nothing but probes notice.
+    /// Preset for a single site. A three-node cluster detects a crash in about 2.5 s if a broken
+    /// connection is reported (`Membership.reportUnreachable`), and in about 3.5 s by probes alone.
     package static let lan = GossipConfiguration(
         probeInterval: .seconds(1), probeTimeout: .milliseconds(500),
         gossipInterval: .milliseconds(200))
 
-    /// Several sites: patient with latency and loss.
+    /// Preset for several sites, which tolerates higher latency and packet loss.
     package static let wan: GossipConfiguration = {
         var wan = GossipConfiguration(
             probeInterval: .seconds(5), probeTimeout: .milliseconds(2500),
@@ -79,7 +84,7 @@ package struct GossipConfiguration: Hashable, Sendable {
 }
 
 extension GossipConfiguration {
-    /// How often one node sends one piece of news in a cluster of `members` live members.
+    /// Returns how many times a node sends each update in a cluster of `members` live members.
     package func transmissions(members: Int) -> Int {
         var digits = 1
         var power = 10
@@ -90,17 +95,17 @@ extension GossipConfiguration {
         return retransmitMultiplier * digits
     }
 
-    /// Shortest time that a suspicion lasts among `members` live members.
+    /// Returns the minimum suspicion timeout in a cluster of `members` live members.
     package func shortestSuspicion(members: Int) -> Duration {
         let scale = max(1, Logarithm.base10(Double(max(1, members))))
         return probeInterval * suspicionMultiplier * scale
     }
 }
 
-/// The pure modules have no libm: the decimal logarithm by repeated squaring, to 30 binary places,
-/// the same on every machine.
+/// Computes the base-10 logarithm by repeated squaring, to 30 fractional bits. The pure modules do
+/// not link libm, and this result is identical on every machine.
 enum Logarithm {
-    /// For `number` ≥ 1.
+    /// Returns log10 of `number`, which must be at least 1.
     static func base10(_ number: Double) -> Double {
         var mantissa = number
         var result = 0.0

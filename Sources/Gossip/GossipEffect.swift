@@ -1,36 +1,37 @@
 package import GrepvineDistCore
 
-/// What the owner has to do. In order.
+/// An action that `Membership` asks its caller to perform. Effects must be performed in order.
 package enum GossipEffect: Hashable, Sendable {
     case send([UInt8], to: Address)
-    /// Send this by the stream to a member, if there is one: to `Membership.receive(stream:)` over
-    /// there.
+    /// Send the bytes over the TCP stream to a member, if one is open. The receiver passes them to
+    /// `Membership.receive(stream:)`.
     case stream([UInt8], to: NodeID)
-    /// Find out what a seed's name stands for and pass all of it to `Membership.resolved`.
+    /// Resolve a seed hostname and pass all its addresses to `Membership.resolved`.
     case resolve(Address)
     case changed(MemberEvent)
-    /// Something was turned away. For the log, which limits its rate.
+    /// A datagram or update was rejected. The caller logs this with rate limiting.
     case refused(Refusal)
-    /// Peers remember a later life of this node than this one: persist a boot epoch above `known`
-    /// and pass it to `Membership.adopt(bootEpoch:)` (S1).
+    /// Peers know this node under a higher boot epoch. The caller must persist a boot epoch above
+    /// `known` and pass it to `Membership.adopt(bootEpoch:)` (S1).
     case bootEpochBehind(known: UInt64)
     case broadcast(GossipBroadcast)
-    /// Another process, at this address, has this node's id and was there first: this one must not
-    /// go on.
+    /// Another process at this address has the same node id and takes precedence. This process must
+    /// stop.
     case displaced(by: Address)
 }
 
-/// A change in what this node believes about another member, with the member after it.
+/// A change in this node's view of another member, with the member's new state.
 package struct MemberEvent: Hashable, Sendable {
+    /// The type of a membership change.
     package enum Kind: String, Sendable {
-        /// Heard of for the first time, alive or suspect.
+        /// The member was seen for the first time, as alive or suspect.
         case joined
         case suspected
-        /// Alive again after having been suspect, dead or gone.
+        /// The member is alive again after being suspect, dead or departed.
         case recovered
         case died
         case left
-        /// Back with a higher boot epoch; whatever it had in memory is gone.
+        /// The member came back with a higher boot epoch and has lost its in-memory state.
         case restarted
         case metadataChanged
     }
@@ -44,64 +45,67 @@ package struct MemberEvent: Hashable, Sendable {
     }
 }
 
-/// Why a datagram or a claim was turned away.
+/// The reason why a gossip datagram or membership update was rejected.
 package enum Refusal: Hashable, Sendable {
     case wrongCluster(mine: String, theirs: String, from: Address)
-    /// Another process at `address` runs under this node's id.
+    /// Another process at `address` is using this node's id.
     case duplicateID(NodeID, address: Address)
     case otherFormat(UInt8, from: Address)
     case undecodable(from: Address)
-    /// An incarnation further ahead than refutations could have taken it.
+    /// The update's incarnation is higher than refutations could have raised it, or its boot epoch
+    /// is implausibly far in the future.
     case implausible(NodeID, incarnation: UInt64, from: Address)
     /// The member table is full.
     case tableFull(NodeID, from: Address)
 }
 
-/// One member as this node sees it.
+/// A read-only snapshot of one member as this node sees it.
 package struct MemberView: Hashable, Sendable {
     package var id: NodeID
     package var name: String
-    /// Where it says that it listens: RPC on TCP and gossip on UDP.
+    /// The member's advertised address, for RPC over TCP and gossip over UDP.
     package var address: Address
     package var bootEpoch: UInt64
     package var incarnation: UInt64
     package var liveness: MemberStatus.Liveness
-    /// Since when it has this liveness here.
+    /// When this node last saw the member's liveness change.
     package var since: Instant
     package var metadata: Metadata
-    /// 0 until the member's metadata has been heard.
+    /// The version of `metadata`; 0 until the member's metadata has been received.
     package var metadataVersion: UInt64
-    /// The last direct answer to one of this node's probes.
+    /// When the member last acked one of this node's probes directly.
     package var lastSeen: Instant?
-    /// Nodes that failed to reach it, 0 unless suspect.
+    /// The number of nodes that failed to reach the member; 0 unless it is suspect.
     package var accusers: Int
-    /// Smoothed time from a ping to its ack; nil before the first.
+    /// The smoothed round-trip time from ping to ack; nil before the first ack.
     package var roundTrip: Duration?
     package var isSelf: Bool
 }
 
-/// Counts since the start, for metrics.
+/// Gossip counters since startup, exported as metrics.
 package struct GossipStatistics: Hashable, Sendable {
     package var sent = GossipTraffic()
     package var received = GossipTraffic()
     package var undecodable = 0
     package var wrongCluster = 0
-    /// Claims that nobody could have made in good faith.
+    /// Updates rejected for an implausible incarnation or boot epoch.
     package var implausible = 0
     package var probes = 0
     package var failedProbes = 0
-    /// Failed direct probes that a stream was asked about, and those that it answered.
+    /// Fallback probes sent over a TCP stream after a direct UDP ping went unacknowledged.
     package var streamProbes = 0
     package var streamAnswers = 0
-    /// Members that were suspected here, that refuted it, and that this node gave up itself.
+    /// Times that a member became suspect in this node's view.
     package var suspicions = 0
+    /// Times that a suspect, dead or departed member became alive again.
     package var recoveries = 0
+    /// Members that this node declared dead when their suspicion timed out.
     package var deaths = 0
     package var refutations = 0
     package var pulls = 0
-    /// Comparisons of tables by stream, and the claims that they sent.
+    /// State syncs that this node started over a TCP stream.
     package var syncs = 0
     package var syncedClaims = 0
-    /// Wakes so late that this node must have been stopped for a while.
+    /// Wake-ups so late that this process must have been paused.
     package var pauses = 0
 }

@@ -1,12 +1,14 @@
 import GrepvineDistCore
 
-/// The outside of every datagram, and the one place where it is put on and taken off. In clear:
-/// magic, format, cluster name, body, CRC-32; of a heartbeat without the name. Sealed (S6): magic,
-/// format, cluster name, key, nonce, body, tag; the edge that holds the keys fills in key, nonce
-/// and tag and encrypts the body in place, so that all sizes are known here.
+/// Adds and removes the outer framing of gossip datagrams.
+///
+/// A plaintext datagram is magic, format, cluster name, body and CRC-32; a heartbeat omits the
+/// name. An encrypted datagram (S6) is magic, format, cluster name, key id, nonce, body and tag.
+/// This type only reserves space for key id, nonce and tag, so that it knows the final size; the
+/// layer that holds the keys fills them in and encrypts the body in place.
 package struct GossipEnvelope: Sendable {
     package let cluster: String
-    /// What `seal` puts around a body.
+    /// Whether `wrap` produces the encrypted layout instead of the plaintext one.
     package let isSealed: Bool
 
     package init(cluster: String, isSealed: Bool = false) {
@@ -14,37 +16,39 @@ package struct GossipEnvelope: Sendable {
         self.isSealed = isSealed
     }
 
-    /// What the fifth byte of a datagram says.
+    /// The datagram format, stored in the fifth byte.
     package enum Format: UInt8, Sendable {
         case clear = 1
         case sealed = 2
-        /// A hint to a stranger's log why nobody listens.
+        /// A `RejectionNotice`, which lets a sender log why its datagrams are rejected.
         case notice = 3
-        /// A short ping or ack in clear.
+        /// A compact plaintext ping or ack (`Heartbeat`).
         case heartbeat = 4
     }
 
     static let magic: UInt32 = 0x5047_5647  // "GVGP"
     static let checksumSize = 4
 
-    /// The format of bytes that begin like a gossip datagram, whatever follows.
+    /// Returns the format of a datagram from its first five bytes; nil if the magic or format is
+    /// unknown.
     package static func format(of bytes: ArraySlice<UInt8>) -> Format? {
         var reader = ByteReader(bytes)
         guard reader.readUInt32() == magic, let number = reader.readUInt8() else { return nil }
         return Format(rawValue: number)
     }
 
-    /// What is inside a datagram in clear, or why nobody can tell.
+    /// The contents of a plaintext datagram, or the reason why it cannot be read.
     package enum Opened: Equatable {
         case body(ArraySlice<UInt8>)
         case heartbeat(Heartbeat)
-        /// Intact, but of another cluster. The body says whether it is itself a refusal.
+        /// A valid datagram from another cluster. The body is included so that the receiver can
+        /// avoid replying to a rejection.
         case otherCluster(String, body: ArraySlice<UInt8>)
         case otherFormat(UInt8)
         case damaged
     }
 
-    /// Bytes that `seal` adds.
+    /// The number of bytes that `wrap` adds to a body.
     package var overhead: Int {
         let head = 4 + 1 + 1 + cluster.utf8.count
         return head + (isSealed ? SealedLayout.added : Self.checksumSize)
@@ -66,7 +70,7 @@ package struct GossipEnvelope: Sendable {
         return writer.bytes
     }
 
-    /// The checksum begins with the cluster's name, which therefore need not be sent.
+    /// Frames a heartbeat. The cluster name is covered by the checksum but not sent.
     package func seal(_ heartbeat: Heartbeat) -> [UInt8] {
         var writer = ByteWriter(capacity: 48)
         writer.write(Self.magic)
@@ -106,7 +110,7 @@ package struct GossipEnvelope: Sendable {
     }
 }
 
-/// CRC-32 as Ethernet and zlib have it. Finds every single flipped byte.
+/// The CRC-32 of Ethernet and zlib. Detects any corruption of a single byte.
 package enum DatagramChecksum {
     private static let table: [UInt32] = (0..<256).map { index in
         (0..<8).reduce(UInt32(index)) { value, _ in

@@ -1,34 +1,36 @@
 package import GrepvineDistCore
 
-/// The first part of every datagram's body. Nonces are random: only who received a question can
-/// answer it, which is what makes a source verified (S6).
+/// The protocol message at the start of a gossip datagram's body. Nonces are random, so only the
+/// receiver of a request can reply to it; a matching reply verifies the source address (S6).
 package enum GossipMessage: Hashable, Sendable {
-    /// Is `target` there? Anybody else at that address stays silent.
+    /// A direct probe of `target`. Any other node at that address ignores it.
     case ping(nonce: UInt64, target: NodeID, digest: UInt64)
-    /// `healthy` is false when the data plane is not (S4).
+    /// The reply to a ping. `healthy` is false if the sender's data plane is down (S4).
     case ack(nonce: UInt64, digest: UInt64, healthy: Bool)
-    /// Ping `target` for me and relay its ack.
+    /// Asks the receiver to ping `target` and relay the ack (SWIM's ping-req).
     case pingRequest(nonce: UInt64, target: NodeID)
     case relayedAck(nonce: UInt64, healthy: Bool)
-    /// The one that I was asked to ping has not answered yet; but I am here (Lifeguard §IV-A).
+    /// Reports that the target of a ping request has not acked yet, which shows the requester that
+    /// the intermediary is reachable (Lifeguard §IV-A).
     case nack(nonce: UInt64)
-    /// Claims and broadcasts only.
+    /// Carries only piggybacked updates and broadcasts.
     case gossip
-    /// Tell me your members with an id above `after`, from the lowest when nil. Padded to the
-    /// packet limit, since the answer is never longer than the question.
+    /// Requests a page of the receiver's member table: the ids above `after`, or from the start if
+    /// nil. Padded to the maximum packet size, because the reply is never larger than the request.
     case pull(nonce: UInt64, after: NodeID?)
-    /// Members in ascending order as claims; `next` is where to pull on, nil when that was all.
+    /// The reply to a pull. The datagram's updates list members in ascending id order; `next` is
+    /// the cursor for the next page, or nil on the last page.
     case table(nonce: UInt64, next: NodeID?)
-    /// You are of another cluster. Never answered.
+    /// Notifies the receiver that it belongs to a different cluster. Never replied to.
     case refuse
-    /// The answer to a ping from another process with this node's id: two of us are alive (S1).
-    /// `settled` when this one belongs to the cluster since a while; `began` is the boot epoch that
-    /// it started with, whatever it had to raise it to since.
+    /// The reply to a ping or pull from another process with this node's id (S1). `established` is
+    /// true if the sender is past its probation period. `firstBootEpoch` is the boot epoch that the
+    /// sender started with, even if it has raised it since.
     case rival(nonce: UInt64, settled: Bool, began: UInt64)
 }
 
-/// One datagram without its envelope. Bytes after the last field are ignored: they are padding
-/// now, and room for later versions.
+/// The decoded body of a gossip datagram. Bytes after the last field are ignored: they are padding,
+/// and later versions may put new fields there.
 package struct GossipDatagram: Hashable, Sendable {
     package var sender: Identity
     package var message: GossipMessage
@@ -57,7 +59,8 @@ package struct GossipDatagram: Hashable, Sendable {
             broadcasts: broadcasts)
     }
 
-    /// A count, then that many; memory grows only with what is really there.
+    /// Reads a one-byte count and that many elements. Memory is not reserved from the untrusted
+    /// count.
     private static func readList<Element>(
         _ reader: inout ByteReader, _ read: (inout ByteReader) -> Element?
     ) -> [Element]? {

@@ -1,4 +1,4 @@
-/// Packets and bytes of one kind of message.
+/// Packet and byte counters for one message kind.
 package struct TrafficCount: Hashable, Sendable {
     package var packets = 0
     package var bytes = 0
@@ -6,15 +6,15 @@ package struct TrafficCount: Hashable, Sendable {
     package init() {}
 }
 
-/// Packets and bytes by kind of message, for metrics.
+/// Gossip packet and byte counters by message kind, exported as metrics.
 package struct GossipTraffic: Hashable, Sendable {
-    /// What a kind is called; the place is its number on the wire.
+    /// The metric label of each message kind, indexed by its number on the wire.
     package static let names = [
         "stream", "ping", "ack", "ping-request", "relayed-ack", "gossip", "pull", "table",
-        "refuse", "nack", "rival",
+        "reject", "nack", "duplicate-node",
     ]
 
-    /// In the order of `names`.
+    /// The counters of each kind, in the order of `names`.
     package private(set) var counts = [TrafficCount](
         repeating: TrafficCount(), count: GossipTraffic.names.count)
 
@@ -25,7 +25,7 @@ package struct GossipTraffic: Hashable, Sendable {
         }
     }
 
-    /// Kind 0 stands for everything that goes by stream.
+    /// Counts one packet. Kind 0 covers all messages sent over TCP streams.
     mutating func count(kind: UInt8, bytes: Int) {
         counts[Int(kind)].packets += 1
         counts[Int(kind)].bytes += bytes

@@ -1,16 +1,17 @@
 package import GrepvineDistCore
 
-/// A ping or an ack of a cluster at rest, which has nothing to carry. It leaves out what the
-/// receiver knows: the name of the cluster, which is in the checksum all the same; the life of the
-/// sender; and of an ack even the sender, since only one member can have got that nonce.
+/// A compact ping or ack, used when there is nothing to piggyback. A heartbeat omits fields that
+/// the receiver already knows: the cluster name (still covered by the checksum), the sender's boot
+/// epoch and, in an ack, the sender's id, which the nonce implies.
 ///
-/// Whenever there is news, and to whoever does not answer, the same messages go as whole datagrams.
+/// Full datagrams are sent instead when updates are queued or the ping's target is not alive.
 package enum Heartbeat: Hashable, Sendable {
     case ping(sender: NodeID, nonce: UInt64, target: UInt32, digest: UInt64)
-    /// From a member whose data plane works.
+    /// An ack from a member whose data plane is healthy.
     case ack(nonce: UInt64, digest: UInt64)
 
-    /// Stands for the member that is asked: anybody else stays silent.
+    /// Returns the 32-bit hash of an id that identifies a ping's target. Other nodes ignore the
+    /// ping.
     package static func mark(of id: NodeID) -> UInt32 {
         let folded = id.high ^ id.low
         return UInt32(truncatingIfNeeded: folded ^ folded >> 32)
@@ -37,7 +38,7 @@ package enum Heartbeat: Hashable, Sendable {
         }
     }
 
-    /// Nil unless it is that and nothing else.
+    /// Decodes a heartbeat; nil if the bytes are malformed or have trailing data.
     init?(from reader: inout ByteReader) {
         switch reader.readUInt8() {
         case 1:
@@ -56,7 +57,8 @@ package enum Heartbeat: Hashable, Sendable {
 }
 
 extension Membership {
-    /// The short form of a message that carries nothing, when its receiver will understand it.
+    /// Returns the compact form of a ping to an alive member or of a healthy ack. Returns nil for
+    /// other messages, and always when gossip is encrypted.
     func heartbeat(_ message: GossipMessage, to receiver: NodeID) -> Heartbeat? {
         guard !envelope.isSealed else { return nil }
         switch message {
@@ -85,7 +87,7 @@ extension Membership {
             statistics.received.count(kind: message.kind, bytes: size)
             guard !hasLeft else { return }
             relayAck(nonce, isHealthy: true, into: &effects)
-            // Too late: the probe has ended.
+            // Ignore an ack whose probe has already ended.
             guard let probe = probing.probe(nonce) else { return }
             let origin = Origin(id: probe.target, address: source, size: size)
             takeAck(nonce, digest, true, origin, now: now, into: &effects)

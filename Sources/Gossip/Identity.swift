@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// Who a node is and which of its lives this is (S1). Both parts are persisted before the first
-/// send; the boot epoch rises with every start.
+/// A node's id and boot epoch, which together identify one run of the node (S1). Both are persisted
+/// before the node sends anything; the boot epoch increases with every start.
 package struct Identity: Hashable, Sendable {
     package var id: NodeID
     package var bootEpoch: UInt64
@@ -12,11 +12,11 @@ package struct Identity: Hashable, Sendable {
     }
 }
 
-/// What is believed about one member, in the only order that beliefs are compared by (S1):
-/// boot epoch, then incarnation, then alive < suspect < dead < left.
+/// A member's boot epoch, incarnation and liveness. Of two conflicting states the greater wins
+/// (S1), compared by boot epoch, then incarnation, then alive < suspect < dead < left.
 package struct Standing: Hashable, Comparable, Sendable {
     package var bootEpoch: UInt64
-    /// Raised by the member itself and by nobody else.
+    /// The SWIM incarnation number. Only the member itself increments it.
     package var incarnation: UInt64
     package var liveness: MemberStatus.Liveness
 
@@ -31,16 +31,16 @@ package struct Standing: Hashable, Comparable, Sendable {
             < (right.bootEpoch, right.incarnation, right.liveness.rank)
     }
 
-    /// Whether a claim leaps further than a member's refutations could have taken it.
+    /// Returns whether the incarnation is further ahead of `known` than refutations could explain.
     package func isImplausible(after known: Standing) -> Bool {
-        // A new life begins at 0.
+        // The incarnation restarts at 0 with each boot epoch.
         let least = bootEpoch == known.bootEpoch ? known.incarnation : 0
         return incarnation > least && incarnation - least > GossipLimit.incarnationLeap
     }
 }
 
 extension NodeID {
-    /// The next lower id; nil for the lowest.
+    /// The id immediately below this one; nil for the lowest id.
     var predecessor: NodeID? {
         if low > 0 { return NodeID(high: high, low: low - 1) }
         return high > 0 ? NodeID(high: high - 1, low: .max) : nil
@@ -48,7 +48,7 @@ extension NodeID {
 }
 
 extension MemberStatus.Liveness {
-    /// Order at equal incarnation, and the number on the wire.
+    /// The precedence of this liveness at equal incarnations, which is also its wire encoding.
     package var rank: UInt8 {
         switch self {
         case .alive: 0
@@ -68,31 +68,35 @@ extension MemberStatus.Liveness {
         }
     }
 
-    /// Still counted as a participant: alive, or suspected and not yet given up.
+    /// Whether the member still counts as a participant: it is alive or suspect.
     package var isLive: Bool { rank < 2 }
 }
 
-/// Sizes that hold on the wire and in memory, whatever anybody sends (S6).
+/// Hard limits on gossip field sizes and counters, enforced on the wire and in memory regardless of
+/// what peers send (S6).
 package enum GossipLimit {
-    /// Bytes of UTF-8.
+    /// The maximum length of a cluster name. This and the next three limits are in UTF-8 bytes.
     package static let clusterName = 64
     package static let memberName = 64
     package static let host = 253
     package static let label = 64
-    /// Bytes of one member's encoded metadata.
+    /// The maximum size of one member's encoded metadata, in bytes.
     package static let metadata = 512
-    /// Accusers that one claim names: enough for unanimity among the council of five.
+    /// The maximum number of accusers in one update: enough for all other members of a five-node
+    /// group to agree.
     package static let accusers = 4
-    /// The farthest that one claim may raise an incarnation.
+    /// The largest incarnation increase that a single update may make.
     package static let incarnationLeap: UInt64 = 1 << 20
-    /// Counters above this are refused, so that one more than any of them still fits.
+    /// The largest accepted boot epoch, incarnation or version, so that incrementing one cannot
+    /// overflow.
     package static let counter: UInt64 = 1 << 62
-    /// Bytes of a request to ping at least: room for a ping and two short answers.
+    /// The size in bytes to which a ping request is padded: enough to cover the ping and two short
+    /// replies that it causes.
     package static let pingRequest = 512
-    /// Addresses that one name of a seed may stand for; more are ignored.
+    /// The maximum number of addresses used per seed hostname; further ones are ignored.
     package static let seedAddresses = 256
-    /// Bytes of one user broadcast.
+    /// The maximum payload of a user broadcast, in bytes.
     package static let broadcast = 256
-    /// Kinds of user broadcasts are numbered below this.
+    /// The number of user broadcast kinds; raw values must be below it.
     package static let broadcastKinds: UInt8 = 16
 }

@@ -1,9 +1,9 @@
-/// How well this node itself keeps up (Lifeguard §IV-A): 0 when it does, more the more of its own
-/// probes fail and the more often it has to defend itself. A node in trouble probes more rarely and
-/// waits longer, instead of blaming others.
+/// Lifeguard's local health multiplier (§IV-A). The score is 0 on a healthy node and rises when the
+/// node's own probes fail or it has to refute a suspicion. A node with a high score probes less
+/// often and waits longer for acks, instead of suspecting healthy members.
 package struct LocalHealth: Hashable, Sendable {
     package private(set) var score = 0
-    /// Intervals and timeouts grow at most to so many times themselves.
+    /// The maximum factor by which intervals and timeouts are scaled.
     let limit: Int
 
     package init(limit: Int) { self.limit = max(1, limit) }
@@ -15,17 +15,19 @@ package struct LocalHealth: Hashable, Sendable {
     package func stretched(_ time: Duration) -> Duration { time * (score + 1) }
 }
 
-/// The parts of Lifeguard. Each can be switched off, so that an experiment shows what it is for.
+/// The Lifeguard extensions to SWIM. Each can be disabled to measure its effect.
 package struct Lifeguard: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The local health multiplier, and nacks of those who were asked to probe.
+    /// Local health aware probe: the local health multiplier, and nacks from indirect probers.
     package static let probe = Lifeguard(rawValue: 1)
-    /// Suspicions begin patient and shrink with each independent accuser.
+    /// Local health aware suspicion: the timeout starts long and shrinks with each independent
+    /// confirmation.
     package static let suspicion = Lifeguard(rawValue: 2)
-    /// A suspect hears that it is suspected from whoever pings it.
+    /// Buddy system: a ping to a suspect member always carries the suspicion, so that the member
+    /// can refute it.
     package static let buddy = Lifeguard(rawValue: 4)
 
     package static let whole: Lifeguard = [.probe, .suspicion, .buddy]

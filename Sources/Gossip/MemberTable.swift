@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// All that this node believes about one member, itself included.
+/// This node's record of one cluster member. The local node has a record too.
 struct Peer: Sendable {
     let id: NodeID
     var name: String
@@ -8,17 +8,18 @@ struct Peer: Sendable {
     var standing: Standing
     var profile: Profile
     var suspicion: Suspicion?
-    /// Since when it has its liveness.
+    /// When the member's liveness last changed.
     var since: Instant
-    /// The last direct answer to a probe.
+    /// When the member last acked a probe directly.
     var lastSeen: Instant?
-    /// Smoothed time from a ping to its ack.
+    /// The smoothed round-trip time from ping to ack.
     var roundTrip: Duration?
-    /// Where that answer came from: the one source that may be answered at length (S6).
+    /// The source address of the last direct ack. Only this address may be sent replies that are
+    /// larger than its requests (S6).
     var path: Address?
-    /// Pacing of probes while it is dead (S3).
+    /// The backoff between probes while the member is dead (S3).
     var retry: Backoff
-    /// A member of the topology, never forgotten.
+    /// Whether the member is in the topology, and so is never removed from the table.
     var isKept = false
 
     init(_ claim: Claim, now: Instant, retry: Backoff) {
@@ -33,11 +34,11 @@ struct Peer: Sendable {
 
     var liveness: MemberStatus.Liveness { standing.liveness }
 
-    /// Share in the table's digest. The dead and gone have none, so whoever forgot them already
-    /// agrees with whoever remembers.
+    /// The member's contribution to the table digest. Dead and departed members contribute 0, so a
+    /// node that has removed them agrees with one that still lists them.
     var digest: UInt64 { liveness.isLive ? fingerprint : 0 }
 
-    /// Equal for equal standing and metadata, but for collisions.
+    /// A hash of the member's id, state and metadata version.
     var fingerprint: UInt64 {
         let words = [
             id.high, id.low, standing.bootEpoch, standing.incarnation,
@@ -48,7 +49,7 @@ struct Peer: Sendable {
         }
     }
 
-    /// An ack took so long; smoothed as TCP does it (RFC 6298).
+    /// Adds a round-trip sample, smoothed as in TCP (RFC 6298).
     mutating func took(_ time: Duration) {
         roundTrip = roundTrip.map { $0 + (time - $0) / 8 } ?? time
     }
@@ -61,9 +62,9 @@ struct Peer: Sendable {
     }
 }
 
-/// What a claim changed in a peer.
+/// The changes that merging a membership update made to a member's record.
 struct Merge: Equatable {
-    /// What the owner is told; a mere rise of the incarnation says nothing.
+    /// The event to report to the caller; nil if, for example, only the incarnation increased.
     var event: MemberEvent.Kind?
     var standing = false
     var profile = false
@@ -72,8 +73,9 @@ struct Merge: Equatable {
 }
 
 extension Peer {
-    /// Joins a claim in: the higher standing wins, metadata wins by version within one life, and a
-    /// higher boot epoch replaces everything (S1). The order of arrival makes no difference.
+    /// Merges an update into this record. The greater state wins, the higher metadata version wins
+    /// within a boot epoch, and a higher boot epoch replaces everything (S1). The result does not
+    /// depend on arrival order.
     mutating func merge(_ claim: Claim) -> Merge {
         var merge = Merge()
         guard claim.standing.bootEpoch >= standing.bootEpoch else { return merge }
@@ -106,19 +108,20 @@ extension Peer {
     }
 }
 
-/// The members in ascending order of id, so that whatever walks them does so everywhere alike.
+/// All known members, sorted by id so that every node iterates over them in the same order.
 struct MemberTable: Sendable {
     private(set) var peers: [Peer] = []
-    /// Sum over the live members: equal views have equal digests in whatever order they grew.
+    /// The sum of the live members' fingerprints. Equal views have equal digests regardless of
+    /// update order.
     private(set) var digest: UInt64 = 0
-    /// Members counted as participants, this node included.
+    /// The number of alive or suspect members, including this node.
     private(set) var liveCount = 0
-    /// Members of those that nobody suspects.
+    /// The number of live members that are not suspect.
     private(set) var aliveCount = 0
-    /// Everybody who is not alive, ascending: what timers look at, so that a healthy table costs
-    /// nothing however large it is.
+    /// The sorted ids of suspect, dead and departed members. Timers scan only these, so a healthy
+    /// table of any size costs nothing.
     private(set) var unsettled: [NodeID] = []
-    /// Rises whenever the timers of the unsettled may have changed.
+    /// Incremented whenever the deadline of a member in `nonAlive` may have changed.
     private(set) var revision: UInt64 = 0
 
     func index(of id: NodeID) -> Int? {
@@ -134,10 +137,10 @@ struct MemberTable: Sendable {
 
     mutating func insert(_ peer: Peer) {
         let index = insertionIndex(of: peer.id)
-        precondition(index == peers.count || peers[index].id != peer.id, "\(peer.id) is known")
+        precondition(index == peers.count || peers[index].id != peer.id, "member \(peer.id) is already in the table")
         peers.insert(peer, at: index)
         count(peer.digest, peer.liveness, 1)
-        // A suspicion's end depends on how many are left to vouch.
+        // Suspicion deadlines depend on the number of alive members.
         revision += 1
         if peer.liveness != .alive { unsettle(peer.id) }
     }
@@ -177,12 +180,12 @@ struct MemberTable: Sendable {
 
     private mutating func settle(_ id: NodeID) {
         let index = Self.insertionIndex(of: id, count: unsettled.count) { unsettled[$0] }
-        precondition(index < unsettled.count && unsettled[index] == id, "\(id) was settled")
+        precondition(index < unsettled.count && unsettled[index] == id, "member \(id) is missing from the non-alive list")
         unsettled.remove(at: index)
         revision += 1
     }
 
-    /// The first index whose id is not below `id`.
+    /// Returns the index of the first member whose id is not less than `id`.
     func insertionIndex(of id: NodeID) -> Int {
         Self.insertionIndex(of: id, count: peers.count) { peers[$0].id }
     }

@@ -1,11 +1,12 @@
 import GrepvineDistCore
 
 extension Membership {
-    /// Merges what somebody says about a member, passes on what was news, tells the owner.
+    /// Applies a membership update from a peer, disseminates any change and reports it to the
+    /// caller.
     ///
-    /// Hearsay comes from a pulled table rather than from gossip: that a member is dead there is
-    /// only a reason to suspect it here, or else a healed partition would have each side bury the
-    /// living members of the other.
+    /// `isFromSync` marks an update that came from a state sync rather than from gossip. A member
+    /// listed as dead there is only suspected here. Otherwise, when a network partition heals, each
+    /// side would declare the other side's live members dead.
     mutating func absorb(
         _ claim: Claim, from origin: Origin, isHearsay: Bool, now: Instant,
         into effects: inout [GossipEffect]
@@ -38,7 +39,8 @@ extension Membership {
         merge(claim, at: index, now: now, into: &effects)
     }
 
-    /// Merges into a known member. Also how this node's own findings enter: as claims.
+    /// Merges an update into a known member. The results of this node's own failure detector are
+    /// also applied this way.
     mutating func merge(
         _ claim: Claim, at index: Int, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -60,7 +62,8 @@ extension Membership {
         }
     }
 
-    /// An unknown member is remembered whatever is said of it (S2).
+    /// Adds an unknown member to the table, even if the update says that it is suspect or dead
+    /// (S2).
     private mutating func admit(
         _ claim: Claim, from origin: Origin, isHearsay: Bool, now: Instant,
         into effects: inout [GossipEffect]
@@ -77,7 +80,7 @@ extension Membership {
         insert(Peer(claim, now: now, retry: retry))
         guard let index = table.index(of: claim.id) else { return }
         _ = updateSuspicion(claim, at: index, isNew: true, now: now)
-        // A pulled table lists the long dead too: everybody else knows of them.
+        // A synced table also lists members that died long ago; the cluster already knows of those.
         guard claim.standing.liveness.isLive else {
             if !isHearsay { spread(claim.id, .standing) }
             return
@@ -87,7 +90,8 @@ extension Membership {
         effects.append(.changed(MemberEvent(kind: .joined, member: view(table.peers[index]))))
     }
 
-    /// Keeps the suspicion in step with the standing; true when a new accuser was heard.
+    /// Starts, confirms or clears the member's suspicion to match its state. Returns true if an
+    /// existing suspicion gained an accuser.
     private mutating func updateSuspicion(
         _ claim: Claim, at index: Int, isNew: Bool, now: Instant
     ) -> Bool {
@@ -134,7 +138,8 @@ extension Membership {
         }
     }
 
-    /// News: queued for gossip, and the tables of others may now differ from this one.
+    /// Queues an update for gossip and resets the state sync backoff, because other members' tables
+    /// may now differ from this one.
     mutating func spread(_ id: NodeID, _ kind: Dissemination.Kind) {
         dissemination.enqueue(id, kind)
         pulls.syncDelay = configuration.probeInterval
@@ -152,8 +157,8 @@ extension Membership {
 }
 
 extension Membership {
-    /// What others believe about this node. Its own word is final: anything at or above its own
-    /// incarnation that is not simply "alive" is refuted with a higher one.
+    /// Handles an update about this node. A suspect, dead or left state at or above the node's
+    /// current incarnation is refuted with a higher incarnation.
     private mutating func absorbAboutSelf(
         _ claim: Claim, from origin: Origin, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -165,7 +170,7 @@ extension Membership {
             challenge(claim.address, now: now, into: &effects)
         }
         guard claim.standing.bootEpoch >= mine.bootEpoch else {
-            // Somebody has not heard of this life yet.
+            // The sender does not know the current boot epoch yet.
             spread(id, .standing)
             spread(id, .profile)
             return
@@ -193,7 +198,8 @@ extension Membership {
         startAnewIfNeeded(into: &effects)
     }
 
-    /// Somebody has driven the counters up to where newcomers would not believe them.
+    /// Requests a new boot epoch if peers have pushed this node's incarnation or metadata version
+    /// close to the limits at which other nodes reject them.
     private func startAnewIfNeeded(into effects: inout [GossipEffect]) {
         guard
             own.standing.incarnation > GossipLimit.incarnationLeap / 2
@@ -202,8 +208,8 @@ extension Membership {
         effects.append(.bootEpochBehind(known: own.standing.bootEpoch))
     }
 
-    /// Raises the incarnation above what was claimed. While the data plane is down there is
-    /// nothing to defend (S4).
+    /// Refutes a suspicion by raising this node's incarnation above the given one. Does nothing
+    /// while the data plane is down (S4).
     mutating func refute(_ claimed: UInt64) {
         guard isHealthy else { return }
         statistics.refutations += 1

@@ -1,7 +1,8 @@
 import GrepvineDistCore
 
 extension Membership {
-    /// The regular probe: one member per interval, more rarely while this node is in trouble.
+    /// Starts the periodic probe if it is due: one member per probe interval, scaled by the local
+    /// health multiplier.
     mutating func probeNext(now: Instant, into effects: inout [GossipEffect]) {
         guard probing.next <= now else { return }
         let interval = health.stretched(configuration.probeInterval)
@@ -14,7 +15,8 @@ extension Membership {
             deadlineAfter: interval, into: &effects)
     }
 
-    /// Directly and through others at the same time, since there is evidence already.
+    /// Probes a member directly and indirectly at the same time, because there is already evidence
+    /// that it has failed.
     mutating func probeUrgently(
         _ target: NodeID, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -27,8 +29,9 @@ extension Membership {
         askOthers(now: now, into: &effects)
     }
 
-    /// Somebody's first accusation makes a few others look for themselves, everybody when the
-    /// cluster is small: a crash is confirmed at once and a mistake soon stands alone.
+    /// Probes a newly suspected member, with a probability chosen so that only a few nodes do so
+    /// (all of them in a small cluster). A real crash is then confirmed quickly, while a false
+    /// suspicion stays unconfirmed.
     mutating func corroborate(
         _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -63,7 +66,9 @@ extension Membership {
             limit: configuration.packetLimit, into: &effects)
     }
 
-    /// A few others by datagram, and the target itself by stream: either way a good answer counts.
+    /// For each probe whose direct ping has timed out, sends ping requests to a few members and a
+    /// fallback probe over the target's TCP stream. A healthy ack on either path completes the
+    /// probe.
     private mutating func askOthers(now: Instant, into effects: inout [GossipEffect]) {
         for probe in probing.takeSilent(by: now) {
             let helpers = randomPeers(configuration.indirectProbes) {
@@ -83,7 +88,8 @@ extension Membership {
         }
     }
 
-    /// Asks others for help where the direct ping was silent; accuses where that was silent too.
+    /// Handles probe timeouts: starts indirect probes, sends nacks that are due, and suspects the
+    /// targets of probes that reached their deadline.
     mutating func concludeProbes(now: Instant, into effects: inout [GossipEffect]) {
         askOthers(now: now, into: &effects)
         for relay in probing.takeUnanswered(by: now) {
@@ -102,8 +108,8 @@ extension Membership {
         if configuration.lifeguard.contains(.probe) { health.note(change) }
     }
 
-    /// An answer of whatever kind. One that says that the data plane is down is none: the probe
-    /// runs into its deadline (S4).
+    /// Completes a probe on a direct, relayed or stream ack. An ack that reports an unhealthy data
+    /// plane is ignored, so the probe times out (S4).
     mutating func answered(_ nonce: UInt64, isHealthy: Bool) {
         guard isHealthy, probing.close(nonce) else { return }
         noteHealth(-1)
@@ -120,7 +126,8 @@ extension Membership {
         merge(claim, at: index, now: now, into: &effects)
     }
 
-    /// Alive members, besides this node and a suspect, that could still vouch for it.
+    /// The number of alive members other than this node, each of which could still confirm a
+    /// suspicion.
     var witnesses: Int { table.aliveCount - (own.liveness == .alive ? 1 : 0) }
 
     mutating func concludeSuspicion(
@@ -132,10 +139,12 @@ extension Membership {
         merge(claim, at: index, now: now, into: &effects)
     }
 
-    /// The dead hear that they are held dead; one that lives refutes it (S3).
+    /// Probes a dead member. The ping carries the dead state, so a member that is running can
+    /// refute it (S3).
     mutating func probeDead(at index: Int, now: Instant, into effects: inout [GossipEffect]) {
         var retry = table.peers[index].retry
-        // With a stream to it, its machine is there: it may be cut off only here, or stopped.
+        // An open stream shows that the host is up, so keep probing often: the member may only be
+        // paused or unreachable from this node.
         let longest =
             links.contains(table.peers[index].id)
             ? configuration.deadProbeMinimum : configuration.deadProbeMaximum
@@ -146,8 +155,9 @@ extension Membership {
 }
 
 extension Membership {
-    /// One that was not heard of in this life has nothing to refute: both sides introduce
-    /// themselves instead, by a pull that begins with the member's own claim.
+    /// Pings a dead member. A member known only from the stored topology (boot epoch 0) has nothing
+    /// to refute, so it is sent a pull that starts at its own id, which introduces both nodes to
+    /// each other.
     private mutating func seek(_ peer: Peer, into effects: inout [GossipEffect]) {
         guard peer.standing.bootEpoch == 0 else {
             return ping(peer, nonce: dice.next(), into: &effects)
@@ -168,7 +178,7 @@ extension Membership {
         if isVerified(origin) { compare(digest, with: origin, now: now, into: &effects) }
     }
 
-    /// Passes an ack on to whoever had this node ask.
+    /// Forwards an ack to the member that requested the indirect probe, if there is one.
     mutating func relayAck(
         _ nonce: UInt64, isHealthy: Bool, into effects: inout [GossipEffect]
     ) {
@@ -194,8 +204,9 @@ extension Membership {
         compare(digest, with: origin, now: now, into: &effects)
     }
 
-    /// Only members may ask, and only about members. For a source that is not verified yet, half of
-    /// the request's length is for the ping and half for the two answers, a nack and a late ack.
+    /// Pings `target` on behalf of a live member; unknown requesters and targets are ignored. To
+    /// prevent amplification, an unverified source gets a byte budget of its request's size: half
+    /// for the ping, and a quarter each for a nack and a late ack.
     mutating func relayPing(
         _ nonce: UInt64, _ target: NodeID, _ origin: Origin, now: Instant,
         into effects: inout [GossipEffect]

@@ -1,7 +1,8 @@
 package import GrepvineDistCore
 
 extension Membership {
-    /// Takes one datagram as it came from the socket. Total: whatever the bytes, nothing breaks.
+    /// Handles one raw datagram from the socket. Safe for arbitrary input: malformed bytes are
+    /// counted and rejected.
     package mutating func receive(
         _ bytes: ArraySlice<UInt8>, from source: Address, now: Instant,
         into effects: inout [GossipEffect]
@@ -34,8 +35,8 @@ extension Membership {
         receive(bytes[...], from: source, now: now, into: &effects)
     }
 
-    /// Names both clusters here, and once over there. A refusal is never answered, and the answer
-    /// is never longer than what it answers.
+    /// Reports a datagram from another cluster and sends a rejection so that the sender can log it
+    /// too. A rejection is never replied to, and is never larger than the datagram that caused it.
     private mutating func refuse(
         _ theirs: String, _ body: ArraySlice<UInt8>, size: Int, from source: Address,
         into effects: inout [GossipEffect]
@@ -55,8 +56,8 @@ extension Membership {
             receiveFromSelf(datagram, origin, now: now, into: &effects)
             return
         }
-        // Whoever returns under another address hears what was known of the old one first: that may
-        // be another process, and alive.
+        // Reply to a pull before applying its updates, so that a node that returns at a new address
+        // learns its old one. Another process with the same id may still be running there.
         let isPull = if case .pull = datagram.message { true } else { false }
         if isPull, !hasLeft { dispatch(datagram.message, origin, now: now, into: &effects) }
         let isTable = if case .table = datagram.message { true } else { false }
@@ -92,7 +93,8 @@ extension Membership {
     private mutating func absorb(
         _ broadcast: GossipBroadcast, into effects: inout [GossipEffect]
     ) {
-        // Only members have windows, so that nobody can make this node remember strangers.
+        // Accept broadcasts only from known members, so that unknown senders cannot make this node
+        // allocate state.
         guard broadcast.origin.id != id, table.index(of: broadcast.origin.id) != nil,
             windows[broadcast.origin.id, default: BroadcastWindow()].admit(broadcast)
         else { return }
@@ -101,7 +103,8 @@ extension Membership {
     }
 }
 
-/// Where a datagram came from, and how long it was: the measure of any answer to a stranger.
+/// The sender, source address and size of a received datagram. The size limits any reply to an
+/// unverified source.
 struct Origin {
     let id: NodeID
     let address: Address

@@ -1,16 +1,19 @@
 import GrepvineDistCore
 
-/// Two processes with one id (S1). Whoever starts asks at the address where its id is said to live
-/// already. An answer from there is proof, since it repeats a random nonce, and the newcomer gives
-/// way; without one, the other is an earlier life that has ended. Both sides say so in their logs.
+/// Detection of two processes that use the same node id (S1).
 ///
-/// A settled node may be replaced while it is cut off or stands still. When it is back, it asks the
-/// same way, and ends when the life that the members follow answers.
+/// A starting node pings the address at which peers list its id. A reply echoes the random nonce
+/// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry
+/// belongs to a previous boot. Both processes log a conflict.
+///
+/// An established node may be replaced while it is unreachable or paused. When it returns, it pings
+/// its replacement in the same way and stops if the replacement replies.
 extension Membership {
-    /// For so long after it has met its cluster a node is a newcomer.
+    /// How long a node counts as a newcomer after its first contact with the cluster.
     static var probation: Duration { .seconds(10) }
 
-    /// Who looks for others and has met nobody has shown nothing, however long it runs.
+    /// Returns whether this node is still on probation. A node that has seeds or other topology
+    /// members but has reached none of them stays a newcomer, however long it runs.
     func isNewcomer(now: Instant) -> Bool {
         let isAlone = seeds.isEmpty && kept.allSatisfy { $0 == id }
         guard let settling = met ?? (isAlone ? started : nil) else { return true }
@@ -21,7 +24,8 @@ extension Membership {
         .rival(nonce: nonce, settled: !isNewcomer(now: now), began: firstBootEpoch)
     }
 
-    /// A question to whoever has this node's id at an address. One a second at most.
+    /// Pings an address at which another process may be using this node's id, at most once per
+    /// second.
     mutating func challenge(
         _ address: Address, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -35,8 +39,9 @@ extension Membership {
             bare(question), question, to: address, limit: configuration.packetLimit, into: &effects)
     }
 
-    /// A datagram from this node's own id: its own words by way of a seed that is itself, an
-    /// earlier life's late ones, or another process's.
+    /// Handles a datagram that carries this node's own id. It may be this node's own pull (a seed
+    /// points at the node itself), a delayed datagram from a previous boot, or a datagram from a
+    /// duplicate process.
     mutating func receiveFromSelf(
         _ datagram: GossipDatagram, _ origin: Origin, now: Instant,
         into effects: inout [GossipEffect]
@@ -59,7 +64,8 @@ extension Membership {
             (challenged, successor) = (nil, nil)
             effects.append(.refused(.duplicateID(id, address: origin.address)))
             let theirs = datagram.sender.bootEpoch
-            // Of two newcomers the earlier start stays, of two settled ones the later life.
+            // Between two newcomers the earlier start wins; between two established nodes the
+            // higher boot epoch wins. A newcomer always yields to an established node.
             let givesWay =
                 isNewcomer(now: now)
                 ? isSettled || began < firstBootEpoch : isSettled && theirs > own.standing.bootEpoch
@@ -74,9 +80,9 @@ extension Membership {
         if isNewcomer(now: now) { challenge(origin.address, now: now, into: &effects) }
     }
 
-    /// Others know of a later life of this node. One that is said to live elsewhere, and that a
-    /// settled node has just asked, gets time to answer; in all other cases there is none, and this
-    /// life goes on above it.
+    /// Handles an update that lists this node under a higher boot epoch. If this node is
+    /// established and the update shows a live process at another address, that process gets time
+    /// to reply to the challenge. Otherwise this node requests a still higher boot epoch.
     mutating func hearOfSuccessor(
         _ claim: Claim, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -90,7 +96,7 @@ extension Membership {
         )
     }
 
-    /// Nobody answered where the later life was said to be.
+    /// Requests a higher boot epoch if the supposed replacement of this node did not reply in time.
     mutating func outliveSuccessor(now: Instant, into effects: inout [GossipEffect]) {
         guard let successor, successor.due <= now else { return }
         self.successor = nil
@@ -98,8 +104,9 @@ extension Membership {
         effects.append(.bootEpochBehind(known: successor.bootEpoch))
     }
 
-    /// Others may have taken a newcomer that gives way for a later life of this node, at an address
-    /// where nobody will be: only a life above that one brings them back.
+    /// Requests a boot epoch above that of a duplicate process. Peers may have taken the duplicate
+    /// for a restart of this node and switched to its address; only a higher boot epoch switches
+    /// them back.
     private func outliveRival(of bootEpoch: UInt64, into effects: inout [GossipEffect]) {
         guard bootEpoch > own.standing.bootEpoch, bootEpoch <= latestBootEpoch else { return }
         effects.append(.bootEpochBehind(known: bootEpoch))

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 extension Membership {
-    /// A body with nothing to carry.
+    /// Encodes a datagram body with no piggybacked updates or broadcasts.
     func bare(_ message: GossipMessage) -> ByteWriter {
         var writer = ByteWriter(capacity: configuration.packetLimit)
         writeHead(message, &writer)
@@ -16,7 +16,7 @@ extension Membership {
         message.encode(into: &writer)
     }
 
-    /// Seals and sends, unless that took more than `limit` bytes.
+    /// Wraps a body in the envelope and sends it, unless the datagram would exceed `limit` bytes.
     mutating func post(
         _ body: ByteWriter, _ message: GossipMessage, to address: Address, limit: Int,
         into effects: inout [GossipEffect]
@@ -34,11 +34,11 @@ extension Membership {
         effects.append(.send(datagram, to: address))
     }
 
-    /// Sends a message with as much news as fits into `limit` bytes. What is held against the
-    /// receiver itself goes first, so that it can refute.
+    /// Sends a message with as many piggybacked updates as fit into `limit` bytes. A suspect or
+    /// dead state of the receiver goes first, so that the receiver can refute it.
     ///
-    /// Broadcasts have a quarter of the packet for themselves, members all the rest, and either
-    /// takes what the other leaves (S5).
+    /// A quarter of the packet is reserved for user broadcasts if any are queued. Membership
+    /// updates get the rest, and broadcasts may use any space that updates leave (S5).
     mutating func send(
         _ message: GossipMessage, to address: Address, about receiver: NodeID, limit: Int,
         atLeast minimum: Int = 0, into effects: inout [GossipEffect]
@@ -72,8 +72,8 @@ extension Membership {
         post(head, message, to: address, limit: limit, into: &effects)
     }
 
-    /// What a member must hear about itself: that it is held dead or gone, and, as its buddy, that
-    /// it is suspected (Lifeguard §IV-C). A life that nobody has heard of has nothing to refute.
+    /// Adds the receiver's own state if it is dead, left or, with the buddy system (Lifeguard
+    /// §IV-C), suspect. A member with boot epoch 0 has never been seen and has nothing to refute.
     private func addClaim(about receiver: NodeID, to claims: inout Parcel) {
         guard let index = table.index(of: receiver) else { return }
         let peer = table.peers[index]
@@ -83,7 +83,8 @@ extension Membership {
         claims.add { peer.claim(withProfile: false).encode(into: &$0) }
     }
 
-    /// One round of gossip, while there is anything to say and anybody to say it to.
+    /// Runs a gossip round if one is due, sending queued updates and broadcasts to a few random
+    /// live members.
     mutating func gossip(now: Instant, into effects: inout [GossipEffect]) {
         guard nextGossip <= now, !isDrained else { return }
         nextGossip = now + configuration.gossipInterval
@@ -95,8 +96,8 @@ extension Membership {
         }
     }
 
-    /// Up to so many others that qualify, each equally likely. Few draws miss when most qualify;
-    /// after many misses the rest is looked through.
+    /// Returns up to `count` other members that satisfy `qualifies`, chosen uniformly at random.
+    /// Uses rejection sampling, and falls back to a full scan after too many misses.
     mutating func randomPeers(_ count: Int, where qualifies: (Peer) -> Bool) -> [Peer] {
         var chosen: [Int] = []
         var misses = 0
@@ -118,16 +119,17 @@ extension Membership {
         return chosen.map { table.peers[$0] }
     }
 
-    /// Whether a probe to this member was answered from this very source.
+    /// Returns whether the member's last direct ack came from this source address.
     func isVerified(_ origin: Origin) -> Bool { table[origin.id]?.path == origin.address }
 
-    /// Strangers never get more bytes than they sent (S6).
+    /// Returns the maximum reply size. To prevent amplification, an unverified source never
+    /// receives more bytes than it sent (S6).
     func limit(for origin: Origin) -> Int {
         isVerified(origin) ? configuration.packetLimit : min(origin.size, configuration.packetLimit)
     }
 }
 
-/// Items that share what is left of a datagram, behind their count.
+/// A count-prefixed list of encoded items that must fit into the remaining space of a datagram.
 struct Parcel {
     private(set) var bytes: [UInt8] = []
     private var count: UInt8 = 0
@@ -137,10 +139,10 @@ struct Parcel {
 
     var isEmpty: Bool { count == 0 }
 
-    /// Not even the shortest item would fit.
+    /// Whether even the smallest possible item would no longer fit.
     var isFull: Bool { room - bytes.count < 36 || count == .max }
 
-    /// False when the item does not fit; nothing is added then.
+    /// Appends an item. Returns false, and appends nothing, if the item does not fit.
     @discardableResult
     mutating func add(_ encode: (inout ByteWriter) -> Void) -> Bool {
         guard count < .max, bytes.count < room else { return false }

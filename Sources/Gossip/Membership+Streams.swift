@@ -1,10 +1,11 @@
 package import GrepvineDistCore
 
-/// What goes over the owner's streams. Reliable and in order while a stream lasts; what was on the
-/// way when it broke is lost, and asked for again by the next comparison.
+/// Fallback probes and state sync over the TCP streams that the caller maintains. Delivery is
+/// reliable and ordered while a stream lasts; messages lost when it breaks are made up for by the
+/// next sync.
 extension Membership {
-    /// The owner's stream to a member came up or went down. One that comes up shows that the member
-    /// can be reached: if it was held dead, it is asked at once.
+    /// Reports that the TCP stream to a member opened or closed. A new stream shows that the member
+    /// is reachable, so a member marked dead is probed immediately.
     package mutating func linkChanged(to peer: NodeID, isUp: Bool, now: Instant) {
         guard isUp else {
             links.remove(peer)
@@ -18,8 +19,8 @@ extension Membership {
         schedule(now: now)
     }
 
-    /// Takes one message as it came by stream from a member whose stream the owner has accepted.
-    /// Total: false for what is no message.
+    /// Handles one message from a member's stream, which the caller has already accepted. Safe for
+    /// arbitrary input; returns false if the bytes cannot be decoded.
     package mutating func receive(
         stream bytes: ArraySlice<UInt8>, from peer: NodeID, now: Instant,
         into effects: inout [GossipEffect]
@@ -64,9 +65,9 @@ extension Membership {
         answered(nonce, isHealthy: healthy)
     }
 
-    // The comparison: digests of the parts, then what is in the parts that differ, then the claims
-    // of those members that differ, both ways. Equal tables cost nothing: the digest in every ping
-    // has told so.
+    // State sync has three steps: send the bucket digests, list the members of the buckets that
+    // differ, then exchange updates for the members that differ. Equal tables never start a sync,
+    // because every ping carries the table digest.
 
     mutating func openComparison(with peer: NodeID, into effects: inout [GossipEffect]) {
         statistics.syncs += 1
@@ -94,7 +95,9 @@ extension Membership {
         stream(.differ(parts: parts, entries: entries), to: peer, into: &effects)
     }
 
-    /// Both lists ascend by id, as tables do. A list that does not is walked all the same.
+    /// Compares the peer's entries with the local table, sends updates for members that differ, and
+    /// requests the peer's. Both lists are sorted by id; an unsorted list from the peer is
+    /// tolerated.
     private mutating func answer(
         _ parts: UInt64, _ entries: [StreamMessage.Entry], of peer: NodeID, now: Instant,
         into effects: inout [GossipEffect]
@@ -129,7 +132,7 @@ extension Membership {
         send(claimsOf: wanted, wanted: [], to: peer, into: &effects)
     }
 
-    /// As much as fits into one message: what does not is found by the next comparison.
+    /// Sends as many updates as fit into one message. The next sync picks up the rest.
     private mutating func send(
         claimsOf ids: [NodeID], wanted: [NodeID], to peer: NodeID,
         into effects: inout [GossipEffect]
@@ -148,7 +151,7 @@ extension Membership {
 }
 
 extension Claim {
-    /// At most so many bytes when encoded.
+    /// An upper bound on the encoded size, in bytes.
     fileprivate var longestSize: Int {
         64 + name.utf8.count + address.host.utf8.count + 16 * accusers.count
             + (profile == nil ? 0 : GossipLimit.metadata)

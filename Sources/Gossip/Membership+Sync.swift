@@ -1,20 +1,21 @@
 package import GrepvineDistCore
 
-/// How a node learns what it missed. Members that hold a stream compare their tables by it and send
-/// what differs (S5). Until there is one, a newcomer pulls the other's table in ascending order of
-/// id, a packet at a time.
+/// Joining through seeds, and state sync for missed updates. Members with a TCP stream compare
+/// their tables over it and exchange the differences (S5). Without a stream, a node pulls the
+/// peer's table over UDP in ascending id order, one packet at a time.
 extension Membership {
-    /// The longest pause between contacts to a seed at present.
+    /// The current upper limit of the retry delay for seeds.
     private var seedBound: Duration {
         isIsolated ? configuration.seedRetryMaximum : configuration.seedRetryConnected
     }
 
-    /// A seed wants no contact while the member that answered there is live.
+    /// Returns whether the member that replied from this seed is live, in which case the seed need
+    /// not be contacted.
     private func isContent(_ seed: SeedContacts.Seed) -> Bool {
         seed.answeredBy.map { table[$0]?.liveness.isLive == true } ?? false
     }
 
-    /// Seeds, as the operator gave them, that lead to no live node.
+    /// The configured seeds, as addresses or hostnames, that lead to no live node.
     package var silentSeeds: [Address] {
         let silent = seeds.seeds.filter { $0.name == nil && !isContent($0) }.map(\.address)
         let names = seeds.names.filter { name in
@@ -46,7 +47,8 @@ extension Membership {
         }
     }
 
-    /// Names are resolved more often while nobody is known.
+    /// The interval between DNS lookups of seed hostnames, which is shorter while the node is
+    /// isolated.
     private var namePause: Duration {
         isIsolated ? configuration.resolveIsolated : configuration.resolveConnected
     }
@@ -58,7 +60,7 @@ extension Membership {
         }
     }
 
-    /// What a seed's name stands for now, after `GossipEffect.resolve`; empty when nobody knows.
+    /// Delivers the result of `GossipEffect.resolve`. `addresses` is empty if the lookup failed.
     package mutating func resolved(
         _ name: Address, to addresses: [Address], now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -68,8 +70,8 @@ extension Membership {
         schedule(now: now)
     }
 
-    /// Introduces this node with its full claim. Padded, because the answer may be as long as the
-    /// question and no longer (S6).
+    /// Requests a page of a peer's member table, and includes this node's own state and metadata.
+    /// The request is padded because the reply may not be larger than the request (S6).
     mutating func pull(
         after cursor: NodeID?, seed: Address?, isIntroduction: Bool = false, from address: Address,
         into effects: inout [GossipEffect]
@@ -114,8 +116,9 @@ extension Membership {
             body, .table(nonce: 0, next: nil), to: origin.address, limit: limit, into: &effects)
     }
 
-    /// The dead are told for half the time that they are remembered, so that they are not
-    /// remembered for ever by being told in turn.
+    /// Returns whether a member is included in state syncs. Unpinned dead and departed members are
+    /// included for only half of their retention time, so that nodes do not keep re-adding them to
+    /// each other's tables.
     func isTold(_ peer: Peer, now: Instant) -> Bool {
         guard peer.standing.bootEpoch > 0 else { return false }
         return peer.liveness.isLive || peer.isKept
@@ -127,7 +130,7 @@ extension Membership {
     ) {
         guard let answered = pulls.take(nonce) else { return }
         if let seed = answered.seed { seeds.answered(seed, by: origin.id) }
-        // Every answer that goes on brought a claim, so its cursor only moves up.
+        // A reply with a `next` cursor contains at least one update, so paging always advances.
         guard let next, !answered.isIntroduction else { return }
         if links.contains(origin.id) {
             openComparison(with: origin.id, into: &effects)
@@ -136,8 +139,8 @@ extension Membership {
         }
     }
 
-    /// A different digest while nothing is on its way by gossip means that something was missed.
-    /// Pulls that change nothing come ever more rarely.
+    /// Starts a state sync if a peer's table digest differs and queued gossip is unlikely to
+    /// explain the difference. Syncs that change nothing back off exponentially.
     mutating func compare(
         _ digest: UInt64, with origin: Origin, now: Instant, into effects: inout [GossipEffect]
     ) {

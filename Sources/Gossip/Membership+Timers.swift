@@ -1,7 +1,8 @@
 import GrepvineDistCore
 
 extension Membership {
-    /// Looks at everything that waits, so that nothing can be forgotten or needs to be cancelled.
+    /// Returns the earliest pending deadline. It is derived from the current state, so no timer has
+    /// to be set or cancelled.
     mutating func earliestWake() -> Instant {
         var wake = Instant.distantFuture
         if !isDrained && !isIsolated { wake = min(wake, nextGossip) }
@@ -12,7 +13,7 @@ extension Membership {
         return wake
     }
 
-    /// Scans those who are not alive, once for each revision of the table.
+    /// The earliest deadline of any suspect, dead or departed member, cached per table revision.
     var unsettledDue: Instant {
         mutating get {
             if let due, due.revision == table.revision { return due.at }
@@ -36,14 +37,14 @@ extension Membership {
         }
     }
 
-    /// When a member is forgotten; never, if it is marked to be kept.
+    /// Returns when a dead or departed member is removed from the table; never if it is pinned.
     private func forgetTime(at index: Int) -> Instant {
         table.peers[index].isKept
             ? .distantFuture : table.peers[index].since + configuration.forgetAfter
     }
 
-    /// Suspicions that end, dead members that are to be probed, and the long dead and departed that
-    /// nobody asked to keep.
+    /// Handles the member deadlines that have passed: declares timed-out suspects dead, probes dead
+    /// members, and removes unpinned members whose retention time is over.
     mutating func attend(now: Instant, into effects: inout [GossipEffect]) {
         for id in table.unsettled {
             guard let index = table.index(of: id), dueTime(at: index) <= now else { continue }
@@ -60,8 +61,9 @@ extension Membership {
         }
     }
 
-    /// A call that comes later than the next wake by more than a probe's time means that this node
-    /// stood still: what others failed to say meanwhile is not held against them.
+    /// Detects that this process was paused, from a call that comes more than one probe timeout
+    /// after `nextWake`. Probe and suspicion deadlines are then extended by the pause, so that
+    /// peers are not blamed for it.
     mutating func forgivePause(now: Instant) {
         let pause = now - nextWake
         guard pause > configuration.probeTimeout else { return }
@@ -75,7 +77,8 @@ extension Membership {
         }
     }
 
-    /// Makes room for a newcomer by forgetting who has been dead or gone the longest.
+    /// Frees a table entry by removing the unpinned member that has been dead or departed the
+    /// longest. Returns false if there is none.
     mutating func evict() -> Bool {
         let oldest = table.unsettled.compactMap { table[$0] }.filter {
             !$0.liveness.isLive && $0.id != id && !$0.isKept

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 extension Membership {
-    /// Everybody known, in ascending order of id: this node, the dead and the departed included.
+    /// All known members in ascending id order, including this node and dead or departed members.
     package var members: [MemberView] { table.peers.map(view) }
 
     package func member(_ id: NodeID) -> MemberView? { table[id].map(view) }
@@ -14,14 +14,15 @@ extension Membership {
 
     package var cluster: String { envelope.cluster }
 
-    /// Whether this node has left for good.
+    /// Whether this node has left the cluster permanently.
     package var hasLeft: Bool { own.liveness == .left }
 
-    /// Nothing waits to be told: after `leave`, the process may end.
+    /// Whether no updates or broadcasts are queued. After `leave`, the process may exit once this
+    /// is true.
     package var isDrained: Bool { dissemination.isEmpty && broadcasts.isEmpty }
 
-    /// The highest version of the protocol that all live members speak, this one included; nil when
-    /// there is none. Members of whom only the standing has been heard are left out.
+    /// The highest protocol version that all live members support, including this node; nil if
+    /// there is none. Members whose metadata has not arrived yet are ignored.
     package var commonProtocol: UInt16? {
         var range: ClosedRange<UInt16>? = nil
         for peer in table.peers where peer.liveness.isLive && peer.profile.version > 0 {
@@ -36,21 +37,21 @@ extension Membership {
         return range?.upperBound
     }
 
-    /// Pieces of news, and user broadcasts, that wait to be sent.
+    /// The number of membership updates waiting to be sent.
     package var queuedNews: Int { dissemination.count }
     package var queuedBroadcasts: Int { broadcasts.count }
     package var droppedBroadcasts: Int { broadcasts.dropped }
 
-    /// No other member is live.
+    /// Whether no other member is live.
     package var isIsolated: Bool { table.liveCount == (own.liveness.isLive ? 1 : 0) }
 
-    /// Members that are alive or suspect, this node included.
+    /// The number of alive or suspect members, including this node.
     package var liveCount: Int { table.liveCount }
 
     package var suspectCount: Int { table.liveCount - table.aliveCount }
 
-    /// Hash of the set of live members. Equal on nodes that see the same ones, whatever their
-    /// incarnations: what unformed nodes compare (P5).
+    /// A hash of the ids of the live members, independent of their incarnations. Nodes compare it
+    /// during cluster formation to check that they see the same members (P5).
     package var viewDigest: UInt64 {
         table.peers.reduce(0) { sum, peer in
             guard peer.liveness.isLive else { return sum }
@@ -69,12 +70,12 @@ extension Membership {
     }
 
     var own: Peer {
-        guard let index = table.index(of: id) else { preconditionFailure("\(id) lost itself") }
+        guard let index = table.index(of: id) else { preconditionFailure("node \(id) is missing from its own member table") }
         return table.peers[index]
     }
 
     mutating func updateSelf(_ change: (inout Peer) -> Void) {
-        guard let index = table.index(of: id) else { preconditionFailure("\(id) lost itself") }
+        guard let index = table.index(of: id) else { preconditionFailure("node \(id) is missing from its own member table") }
         table.update(index, change)
     }
 }

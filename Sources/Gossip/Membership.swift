@@ -1,19 +1,20 @@
 package import GrepvineDistCore
 
-/// One node's part of SWIM as a value: datagrams and time in, datagrams and news out (design 11).
+/// One node's SWIM state machine. It takes datagrams and the current time, and returns datagrams to
+/// send and membership events; it performs no I/O.
 ///
 /// Differences from the paper: probes and gossip run on separate timers; a suspicion counts its
-/// accusers; the dead are remembered and probed for ever, so that a healed partition merges by
-/// itself (S3); every ping and ack carries a digest of the live members, and whoever sees a
-/// different one pulls the other's table.
+/// accusers (Lifeguard); dead members are retained and probed, indefinitely if they are in the
+/// topology, so that a healed partition merges automatically (S3); and every ping and ack carries a
+/// digest of the live members, where a mismatch triggers a state sync.
 ///
-/// No timer handles: the owner calls `wake` at or after `nextWake`. Waking early or twice does
-/// nothing; waking late is understood as a pause of this node and blamed on nobody else.
+/// There are no timer handles: the caller calls `wake` at or after `nextWake`. An early or repeated
+/// call does nothing. A late call is treated as a pause of this node and is not held against peers.
 package struct Membership: Sendable {
     package let id: NodeID
     package let configuration: GossipConfiguration
     package internal(set) var statistics = GossipStatistics()
-    /// When `wake` has something to do; `distantFuture` before `start`.
+    /// When `wake` must next be called; `distantFuture` before `start`.
     package internal(set) var nextWake = Instant.distantFuture
 
     let envelope: GossipEnvelope
@@ -21,49 +22,54 @@ package struct Membership: Sendable {
     var table = MemberTable()
     var dissemination = Dissemination()
     var broadcasts = BroadcastQueue()
-    /// Only ever looked up by key.
+    /// Broadcast deduplication state per origin. Never iterated, so dictionary order cannot affect
+    /// determinism.
     var windows: [NodeID: BroadcastWindow] = [:]
     var broadcastCount: UInt64 = 0
     var probing = Probing()
     var seeds: SeedContacts
     var pulls: Pulls
     var nextGossip = Instant(nanoseconds: .min)
-    /// When a suspicion ends, a dead member is probed or somebody is forgotten, as of one revision
-    /// of the table.
+    /// The cached result of `nextMemberDeadline`, and the table revision for which it is valid.
     var due: (revision: UInt64, at: Instant)?
-    /// Members of the topology, never forgotten (S3). Only ever looked up by key.
+    /// The members of the topology, which are never removed from the table (S3). Iteration order is
+    /// never relied on.
     var kept: Set<NodeID> = []
-    /// Members to whom the owner holds a stream. Only ever looked up by key.
+    /// The members to which the caller has an open TCP stream. Never iterated.
     var links: Set<NodeID> = []
-    /// How well this node keeps up.
+    /// This node's Lifeguard local health multiplier.
     package internal(set) var health: LocalHealth
     var hasStarted = false
-    /// When the process started, and with which boot epoch, whatever it was raised to since.
+    /// When `start` was called.
     var started = Instant.distantFuture
+    /// The boot epoch that the process started with, even if it has been raised since.
     let firstBootEpoch: UInt64
-    /// When this node first knew of a live member besides itself.
+    /// When this node first knew of another live member.
     var met: Instant?
-    /// The last question to whoever else has this node's id.
+    /// The last ping sent to a possible duplicate of this node.
     var challenged: (nonce: UInt64, at: Instant)?
-    /// A later life of this settled node, said to live elsewhere, that has not answered yet.
+    /// A process at another address that peers list under this node's id with a higher boot epoch,
+    /// and the deadline for its reply to the challenge.
     var successor: (bootEpoch: UInt64, due: Instant)?
-    /// Boot epochs above this are taken for mistakes: they are start times, and no clock is that
-    /// wrong. The owner moves it along with its own clock.
+    /// The highest plausible boot epoch; updates above it are rejected. Boot epochs are start
+    /// times, so the caller advances this limit with its own clock.
     package var latestBootEpoch = GossipLimit.counter / 2
-    /// Says in every ack whether the data plane works (S4).
+    /// Whether the data plane is healthy, as reported in every ack (S4).
     var isHealthy = true
 
-    /// `name`, `cluster` and the address's host are at most 64, 64 and 253 bytes. The node's own
-    /// address among the seeds is ignored. `seed` decides all of the node's randomness. With
-    /// `isSealed` the datagrams of `GossipEffect.send` are to be sealed at the edge.
+    /// Creates the state machine for one node.
+    ///
+    /// `name`, `cluster` and the host of `address` are at most 64, 64 and 253 bytes. The node's own
+    /// address is ignored in `seeds`. `seed` initialises the random number generator. If
+    /// `isEncrypted` is true, the caller must encrypt the datagrams of `GossipEffect.send`.
     package init(
         identity: Identity, name: String, address: Address, cluster: String, metadata: Metadata,
         configuration: GossipConfiguration, seeds: [Address], seed: UInt64, isSealed: Bool = false
     ) {
-        precondition(name.utf8.count <= GossipLimit.memberName, "name of \(name.utf8.count) bytes")
-        precondition(cluster.utf8.count <= GossipLimit.clusterName, "long cluster name \(cluster)")
-        precondition(address.host.utf8.count <= GossipLimit.host, "long host \(address.host)")
-        precondition(identity.bootEpoch < GossipLimit.counter, "boot epoch \(identity.bootEpoch)")
+        precondition(name.utf8.count <= GossipLimit.memberName, "member name is too long: \(name.utf8.count) bytes")
+        precondition(cluster.utf8.count <= GossipLimit.clusterName, "cluster name is too long: \(cluster)")
+        precondition(address.host.utf8.count <= GossipLimit.host, "host name is too long: \(address.host)")
+        precondition(identity.bootEpoch < GossipLimit.counter, "boot epoch \(identity.bootEpoch) is out of range")
         id = identity.id
         firstBootEpoch = identity.bootEpoch
         self.configuration = configuration
@@ -80,9 +86,9 @@ package struct Membership: Sendable {
         table.insert(Peer(claim, now: .start, retry: Backoff(first: .start, delay: .zero)))
     }
 
-    /// Contacts the seeds and begins to probe.
+    /// Contacts the seeds and starts probing.
     package mutating func start(now: Instant, into effects: inout [GossipEffect]) {
-        precondition(!hasStarted, "started twice")
+        precondition(!hasStarted, "membership was already started")
         hasStarted = true
         started = now
         let phase = Double.random(in: 0..<1, using: &dice)
@@ -108,7 +114,7 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Replaces this node's metadata and tells everybody; equal metadata says nothing.
+    /// Replaces this node's metadata and gossips it. Does nothing if the metadata is unchanged.
     package mutating func update(metadata: Metadata, now: Instant) {
         guard metadata != own.profile.metadata else { return }
         updateSelf { $0.profile = Profile(version: $0.profile.version + 1, metadata: metadata) }
@@ -116,8 +122,8 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Says whether the data plane works. While it does not, acks say so and this node does not
-    /// defend itself against suspicion (S4).
+    /// Sets whether the data plane is healthy. While it is not, acks report that and this node does
+    /// not refute suspicions (S4).
     package mutating func update(isHealthy: Bool, now: Instant) {
         guard isHealthy != self.isHealthy else { return }
         self.isHealthy = isHealthy
@@ -125,7 +131,8 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Declares that this node goes for good. Gossip goes on until `isDrained`.
+    /// Announces that this node is leaving the cluster permanently. Gossip continues until
+    /// `isDrained`.
     package mutating func leave(now: Instant, into effects: inout [GossipEffect]) {
         guard !hasLeft else { return }
         updateSelf {
@@ -138,8 +145,9 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Local evidence against a member, such as a refused connection or a failed data call: it is
-    /// probed at once, directly and through others together, and suspected when that fails (S4).
+    /// Reports local evidence that a member has failed, such as a refused connection or a failed
+    /// RPC. The member is probed immediately, both directly and indirectly, and is suspected if the
+    /// probe fails (S4).
     package mutating func suspect(
         _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -148,7 +156,7 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Sets which members are never forgotten: those of the topology (S3).
+    /// Sets the members that are never removed from the table: those of the topology (S3).
     package mutating func keep(_ ids: [NodeID]) {
         kept = Set(ids)
         for index in table.peers.indices {
@@ -157,14 +165,15 @@ package struct Membership: Sendable {
         }
     }
 
-    /// Tells of members that this node knew before it started, such as those of a stored topology.
-    /// Standings of boot epoch 0 stand for "not heard of in this life": whoever they belong to is
-    /// looked for at once, and any word of it replaces them. Nothing is announced or passed on.
+    /// Adds members known from before startup, such as those of a persisted topology. Boot epoch 0
+    /// marks a member that has not been seen since startup: it is contacted promptly, and any
+    /// update about it replaces the entry. No events are emitted and nothing is gossiped.
     package mutating func remember(_ claims: [Claim], now: Instant) {
         for (place, claim) in claims.enumerated()
         where claim.id != id && table.index(of: claim.id) == nil {
             guard table.peers.count < configuration.maximumMembers else { return }
-            // Fifty a second: by then most of a large cluster has been heard of by gossip.
+            // Contact 50 members per second. In a large cluster, gossip reports most of them before
+            // their turn.
             let first = now + .milliseconds(20) * place
             let retry = Backoff(first: first, delay: configuration.deadProbeMinimum)
             insert(Peer(claim, now: now, retry: retry))
@@ -173,12 +182,12 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Starts a new life above what peers remember, after `GossipEffect.bootEpochBehind`, or below
-    /// a boot epoch that none of them believes.
+    /// Switches to a new boot epoch: either above the one that peers know, after
+    /// `GossipEffect.bootEpochBehind`, or below one that peers reject as implausible.
     package mutating func adopt(bootEpoch: UInt64, now: Instant) {
         precondition(
             bootEpoch != own.standing.bootEpoch && bootEpoch < GossipLimit.counter,
-            "boot epoch \(bootEpoch) after \(own.standing.bootEpoch)")
+            "cannot change boot epoch from \(own.standing.bootEpoch) to \(bootEpoch)")
         updateSelf {
             $0.standing = Standing(bootEpoch: bootEpoch, incarnation: 0, liveness: .alive)
             $0.profile.version = 1
@@ -191,11 +200,11 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Hands a payload of at most `GossipLimit.broadcast` bytes to all live members, best effort.
-    /// It replaces what this node said before about the same kind of thing, wherever that still
-    /// waits to be told.
+    /// Broadcasts a payload of at most `GossipLimit.maxBroadcastSize` bytes to all live members,
+    /// best effort. It replaces this node's previous broadcast of the same kind wherever that is
+    /// still queued.
     package mutating func broadcast(_ kind: BroadcastKind, _ payload: [UInt8], now: Instant) {
-        precondition(payload.count <= GossipLimit.broadcast, "\(payload.count) bytes to broadcast")
+        precondition(payload.count <= GossipLimit.broadcast, "broadcast payload is too large: \(payload.count) bytes")
         broadcastCount += 1
         broadcasts.enqueue(
             GossipBroadcast(
@@ -209,8 +218,8 @@ package struct Membership: Sendable {
         table.insert(peer)
     }
 
-    /// What became due long ago by what was just learned is due now: `nextWake` never lies before
-    /// the call that set it, so a late wake always means that the owner was late.
+    /// Recomputes `nextWake`, never earlier than `now` even if a new deadline is already in the
+    /// past. A late wake therefore always means that the caller was late.
     mutating func schedule(now: Instant) {
         guard hasStarted else { return }
         if met == nil, !isIsolated { met = now }

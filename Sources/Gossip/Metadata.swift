@@ -1,35 +1,39 @@
 package import GrepvineDistCore
 
-/// What a member says about itself to everybody: small, changed rarely, replaced whole.
+/// The attributes that a member gossips about itself. Metadata is small, changes rarely and is
+/// always replaced as a unit.
 ///
-/// The topology's epoch and digest tell who is behind (P3); `clusterID` and `viewDigest` let
-/// unformed nodes agree that they see one another (P5).
+/// The topology epoch and digest reveal which nodes have a stale topology (P3). `clusterID` and
+/// `viewDigest` let nodes agree on the membership during cluster formation (P5).
 package struct Metadata: Hashable, Sendable {
     package var respPort: UInt16 = 0
     package var httpPort: UInt16 = 0
-    /// At most 64 bytes each; longer labels are cut at a character when encoded.
+    /// The member's zone label. Zone and host are truncated to 64 bytes at a character boundary
+    /// when encoded.
     package var zone = ""
     package var host = ""
-    /// Relative share of the data, 1 to 1000.
+    /// The member's relative share of the data, from 1 to 1000.
     package var weight: UInt16 = 100
     package var topologyEpoch: UInt64 = 0
     package var topologyDigest: UInt64 = 0
-    /// Zero while the node belongs to no formed cluster.
+    /// The id of the node's cluster; zero until the node belongs to a formed cluster.
     package var clusterID = NodeID(high: 0, low: 0)
-    /// Hash of the set of members that the node sees live.
+    /// A hash of the set of members that the node considers live.
     package var viewDigest: UInt64 = 0
-    /// Partitions that answer no read quorum yet (R5).
+    /// The number of partitions that are still recovering and do not count towards read quorums
+    /// (R5).
     package var recovering: UInt16 = 0
-    /// Range of RPC versions that the node speaks.
+    /// The lowest RPC protocol version that the node supports.
     package var protocolMinimum: UInt16 = 1
     package var protocolMaximum: UInt16 = 1
-    /// Whatever follows the known fields: the owner's own bytes, or a later version's fields,
-    /// handed on untouched. At most `extraLimit` bytes.
+    /// Opaque bytes after the known fields, forwarded unchanged: the caller's own data or the
+    /// fields of a later version. At most `maxExtraSize` bytes.
     package var extra: [UInt8] = []
 
     package init() {}
 
-    /// Versions of the protocol that the member speaks; one alone when it says nonsense.
+    /// The protocol versions that the member supports; only the minimum if the advertised range is
+    /// inverted.
     package var protocols: ClosedRange<UInt16> {
         protocolMinimum...max(protocolMinimum, protocolMaximum)
     }
@@ -37,7 +41,7 @@ package struct Metadata: Hashable, Sendable {
     package static let extraLimit = 256
 
     package func encode(into writer: inout ByteWriter) {
-        precondition(extra.count <= Self.extraLimit, "\(extra.count) bytes of extra metadata")
+        precondition(extra.count <= Self.extraLimit, "extra metadata is too large: \(extra.count) bytes")
         writer.write(respPort)
         writer.write(httpPort)
         writer.write(weight)
@@ -53,7 +57,7 @@ package struct Metadata: Hashable, Sendable {
         writer.write(raw: extra)
     }
 
-    /// Nil unless the bytes hold every known field within its bound.
+    /// Decodes metadata; nil if a field is missing or exceeds its limit.
     package init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard bytes.count <= GossipLimit.metadata,
@@ -79,8 +83,8 @@ package struct Metadata: Hashable, Sendable {
     }
 }
 
-/// A member's metadata and how often the member has changed it in this life. Version 0 means that
-/// only the member's standing has been heard so far.
+/// A member's metadata with a version that increases on each change within a boot epoch. Version 0
+/// means that only the member's state has been received so far.
 package struct Profile: Hashable, Sendable {
     package var version: UInt64
     package var metadata: Metadata
@@ -94,7 +98,7 @@ package struct Profile: Hashable, Sendable {
 }
 
 extension String {
-    /// The longest prefix of whole characters within so many bytes of UTF-8.
+    /// Returns the longest prefix of complete characters that fits into `limit` UTF-8 bytes.
     func cut(toBytes limit: Int) -> String {
         var text = self
         while text.utf8.count > limit { text.removeLast() }
@@ -103,7 +107,7 @@ extension String {
 }
 
 extension ByteWriter {
-    /// At most 255 bytes of UTF-8, after their count.
+    /// Writes a one-byte length followed by at most 255 bytes of UTF-8.
     mutating func write(text: String) { write(short: Array(text.utf8)) }
 
     mutating func write(_ id: NodeID) {
@@ -118,13 +122,13 @@ extension ByteReader {
         return NodeID(high: high, low: low)
     }
 
-    /// Length-prefixed valid UTF-8 of at most `limit` bytes.
+    /// Reads a length-prefixed string; nil unless it is valid UTF-8 of at most `limit` bytes.
     mutating func readText(limit: Int) -> String? {
         guard let bytes = readShort(), bytes.count <= limit else { return nil }
         return String(validating: bytes, as: UTF8.self)
     }
 
-    /// A boot epoch, incarnation or version that still leaves room to count on.
+    /// Reads a boot epoch, incarnation or version; nil if it exceeds `GossipLimit.maxCounter`.
     mutating func readCounter() -> UInt64? {
         guard let counter = readUInt64(), counter <= GossipLimit.counter else { return nil }
         return counter

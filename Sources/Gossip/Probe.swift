@@ -1,32 +1,33 @@
 import GrepvineDistCore
 
-/// One question to one member, and when to give up on it.
+/// An in-flight SWIM probe of one member, with its deadlines.
 struct Probe: Sendable {
     let target: NodeID
     let nonce: UInt64
     let sent: Instant
-    /// When to ask others to try; nil once they were asked.
+    /// When to start indirect probes; nil once they have been sent.
     var indirectAt: Instant?
     var deadline: Instant
-    /// Members that were asked, and those of them who said that they had no answer either.
+    /// The number of members that were sent a ping request.
     var helpers = 0
     var nacks = 0
 
-    /// What a failure says about this node's own health: helpers that were not even heard are as
-    /// likely lost here as there.
+    /// The amount by which a failure of this probe raises the local health score: the number of
+    /// missing nacks, which suggest a local network problem, or 1 if there were no intermediaries.
     var blame: Int { helpers > 0 ? max(0, helpers - nacks) : 1 }
 }
 
-/// Whom to ask next, the questions that are open, and those asked for others.
+/// Failure detector state: the order of probe targets, the in-flight probes, and the pings relayed
+/// for other members.
 struct Probing: Sendable {
-    /// A ping sent for `origin`, who waits for its own nonce.
+    /// A ping sent on behalf of `origin`, which expects a reply with `originNonce`.
     struct Relay: Sendable {
         let nonce: UInt64
         let origin: Address
         let originNonce: UInt64
-        /// Bytes that one answer to the origin may have.
+        /// The maximum size of a reply to the origin, in bytes.
         let limit: Int
-        /// When to tell the origin that there is no answer; nil once it was told, or never.
+        /// When to send a nack to the origin; nil if it has been sent or nacks are disabled.
         var nackAt: Instant?
     }
 
@@ -35,11 +36,12 @@ struct Probing: Sendable {
 
     private(set) var open: [Probe] = []
     private var relays: [Relay] = []
-    /// A shuffled round; everybody comes once before anybody comes twice (SWIM §4.3).
+    /// The remaining targets of the current round, shuffled. Every member is probed once before any
+    /// is probed again (SWIM §4.3).
     private var round: [NodeID] = []
     var next: Instant = .distantFuture
 
-    /// The earliest instant at which an open probe wants something.
+    /// The earliest deadline of any in-flight probe or relayed ping.
     var wake: Instant {
         let first = open.reduce(.distantFuture) {
             min($0, $1.indirectAt ?? $1.deadline, $1.deadline)
@@ -49,7 +51,7 @@ struct Probing: Sendable {
 
     func isOpen(for id: NodeID) -> Bool { open.contains { $0.target == id } }
 
-    /// False when too many are open already.
+    /// Registers a probe. Returns false if too many are already in flight.
     mutating func begin(_ probe: Probe) -> Bool {
         guard open.count < Self.openLimit else { return false }
         open.append(probe)
@@ -58,14 +60,15 @@ struct Probing: Sendable {
 
     func probe(_ nonce: UInt64) -> Probe? { open.first { $0.nonce == nonce } }
 
-    /// Whether it was open.
+    /// Removes the probe with this nonce and returns whether it was in flight.
     mutating func close(_ nonce: UInt64) -> Bool {
         guard let index = open.firstIndex(where: { $0.nonce == nonce }) else { return false }
         open.remove(at: index)
         return true
     }
 
-    /// What an earlier life did not answer says nothing about the present one.
+    /// Cancels the probes of a member that has restarted; a missing ack from its previous boot says
+    /// nothing about the current one.
     mutating func abandon(_ target: NodeID) { open.removeAll { $0.target == target } }
 
     mutating func helped(_ nonce: UInt64, by helpers: Int) {
@@ -80,13 +83,13 @@ struct Probing: Sendable {
         open[index].nacks += 1
     }
 
-    /// Probes that nobody has answered by now; they are closed.
+    /// Removes and returns the probes that reached their deadline without an ack.
     mutating func takeFailed(by now: Instant) -> [Probe] {
         defer { open.removeAll { $0.deadline <= now } }
         return open.filter { $0.deadline <= now }
     }
 
-    /// Probes for which others should be asked now; each is returned once.
+    /// Returns the probes that are due for indirect probing. Each is returned only once.
     mutating func takeSilent(by now: Instant) -> [Probe] {
         var silent: [Probe] = []
         for index in open.indices {
@@ -97,7 +100,7 @@ struct Probing: Sendable {
         return silent
     }
 
-    /// After a pause of this node, answers get as long again as they would have had.
+    /// Extends the deadlines of in-flight probes by the time that this node was paused.
     mutating func postpone(by pause: Duration) {
         for index in open.indices {
             open[index].deadline = open[index].deadline + pause
@@ -114,7 +117,8 @@ struct Probing: Sendable {
         relays.firstIndex { $0.nonce == nonce }.map { relays.remove(at: $0) }
     }
 
-    /// Unanswered relays whose requesters are due a nack by now; each is returned once.
+    /// Returns the unacknowledged relayed pings that are due for a nack. Each is returned only
+    /// once.
     mutating func takeUnanswered(by now: Instant) -> [Relay] {
         var unanswered: [Relay] = []
         for index in relays.indices {
@@ -125,7 +129,8 @@ struct Probing: Sendable {
         return unanswered
     }
 
-    /// The next live member of the round, or of a new one.
+    /// Returns the next live member to probe, and starts a new round when the current one is
+    /// exhausted.
     mutating func takeNext(
         of table: MemberTable, except own: NodeID, _ dice: inout SeededGenerator
     ) -> NodeID? {
@@ -137,7 +142,8 @@ struct Probing: Sendable {
         return round.popLast()
     }
 
-    /// A newcomer gets a place in the running round, so that it need not wait for a whole one.
+    /// Inserts a new member at a random position in the current round, so that it is probed without
+    /// waiting for the next round.
     mutating func add(_ id: NodeID, _ dice: inout SeededGenerator) {
         guard !round.contains(id) else { return }
         round.insert(id, at: Int.random(in: 0...round.count, using: &dice))

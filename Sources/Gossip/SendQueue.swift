@@ -1,6 +1,7 @@
-/// Things that are each sent a few times. The least sent goes first; among the equally often sent
-/// the one of lowest rank does.
+/// A queue whose items are each sent a limited number of times, as in memberlist. The item sent
+/// least often goes first; ties go to the lowest rank.
 struct SendQueue<Item: Sendable>: Sendable {
+    /// A queued item and its transmit count.
     struct Entry: Sendable {
         let item: Item
         let rank: Int64
@@ -11,18 +12,18 @@ struct SendQueue<Item: Sendable>: Sendable {
         }
     }
 
-    /// What became of an offer.
+    /// The result of offering an item to the packet that is being built.
     enum Verdict {
         case taken
-        /// This one does not fit; a smaller one may.
+        /// The item does not fit, but a smaller one might.
         case skipped
         case full
     }
 
-    /// Offers that may fail in one round before it ends.
+    /// The number of items that may be skipped before `send` stops trying to fill the packet.
     private static var misfits: Int { 8 }
 
-    /// In the order of sending.
+    /// The entries in send order.
     private(set) var entries: [Entry] = []
 
     var isEmpty: Bool { entries.isEmpty }
@@ -33,10 +34,11 @@ struct SendQueue<Item: Sendable>: Sendable {
         entries.removeAll { isGone($0.item) }
     }
 
-    /// Makes room by dropping what was sent the most.
+    /// Drops the item that has been sent most often.
     mutating func removeLast() { _ = entries.popLast() }
 
-    /// What is taken counts as sent once more and leaves after `limit` transmissions.
+    /// Offers items in send order. Each item taken has its transmit count incremented, and leaves
+    /// the queue after `limit` transmissions.
     mutating func send(limit: Int, _ offer: (Item) -> Verdict) {
         var taken: [Entry] = []
         var places: [Int] = []

@@ -1,20 +1,23 @@
 package import GrepvineDistCore
 
-/// What members say over the stream that the owner holds between them: probes when datagrams fail,
-/// and the comparison of their tables (S5).
+/// A membership message sent over the TCP stream between two members: a fallback probe when UDP
+/// fails, or a step of a state sync (S5).
 package enum StreamMessage: Hashable, Sendable {
     case probe(nonce: UInt64)
     case probeAck(nonce: UInt64, healthy: Bool)
-    /// The digest of each part of the sender's table: where do we differ?
+    /// Starts a state sync with the digest of each bucket of the sender's member table.
     case compare(digests: [UInt64])
-    /// In these parts, bit by bit; and what the answerer holds there.
+    /// The reply to `compare`: a bitmask of the buckets that differ, and the sender's entries in
+    /// those buckets.
     case differ(parts: UInt64, entries: [Entry])
-    /// What the receiver lacks or has otherwise, and which members' claims the sender wants.
+    /// Updates for members that the receiver lacks or has in a different state, and the ids for
+    /// which the sender wants the receiver's updates.
     case claims([Claim], wanted: [NodeID])
 
+    /// A member's id and fingerprint, as compared during a state sync.
     package struct Entry: Hashable, Sendable {
         package var id: NodeID
-        /// Equal for equal standing and metadata.
+        /// A hash of the member's id, state and metadata version.
         package var fingerprint: UInt64
 
         package init(id: NodeID, fingerprint: UInt64) {
@@ -23,9 +26,10 @@ package enum StreamMessage: Hashable, Sendable {
         }
     }
 
-    /// Parts of a table, by the low bits of a member's id: one word tells which of them differ.
+    /// The number of buckets into which a member table is split by id, so that a 64-bit mask can
+    /// list those that differ.
     package static let parts = 64
-    /// Bytes of one encoded message at most, a few claims aside.
+    /// The soft limit of an encoded message, in bytes. The last update added may exceed it.
     package static let limit = 256 << 10
 
     package func encoded() -> [UInt8] {
@@ -59,7 +63,8 @@ package enum StreamMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Total: nil for whatever is no whole message. Memory grows only with what is really there.
+    /// Decodes a message; nil unless the bytes are exactly one valid message. Safe for arbitrary
+    /// input, and reserves no memory from untrusted counts.
     package init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let message = Self(from: &reader), reader.remaining == 0 else { return nil }
@@ -103,7 +108,8 @@ extension StreamMessage.Entry {
 }
 
 extension ByteReader {
-    /// A count of four bytes, then that many; no table has more members.
+    /// Reads a four-byte count and that many elements. Counts above 16,384 are rejected, because no
+    /// member table is that large.
     fileprivate mutating func readList<Element>(
         _ read: (inout ByteReader) -> Element?
     ) -> [Element]? {

@@ -1,18 +1,22 @@
 package import GrepvineDistCore
 
-/// A member that somebody failed to reach, on its way to be declared dead unless it refutes.
+/// The timer of a suspect member, which is declared dead unless it refutes the suspicion in time.
 ///
-/// Starts patient and grows certain with each independent accuser (Lifeguard §IV-B), so that one
-/// slow node accuses in vain while a real crash is known soon.
+/// The timeout starts at its maximum and shrinks with each independent confirmation (Lifeguard
+/// §IV-B). A single slow node therefore rarely gets a healthy member declared dead, while a real
+/// crash is detected quickly.
 package struct Suspicion: Hashable, Sendable {
     package var start: Instant
-    /// In order of arrival, each once, at most `GossipLimit.accusers`.
+    /// The distinct nodes that failed to reach the member, in arrival order; at most
+    /// `GossipLimit.maxAccusers`.
     package private(set) var accusers: [NodeID]
-    /// Confirmations wanted beyond the first accuser.
+    /// The number of confirmations, beyond the first accuser, that reduce the timeout to its
+    /// minimum.
     let wanted: Int
     let shortest: Duration
     let longest: Duration
-    /// Without it a suspicion always lasts the shortest time, as in plain SWIM.
+    /// Whether confirmations affect the timeout. If false, it is always the minimum, as in plain
+    /// SWIM.
     private let countsAccusers: Bool
 
     package init(
@@ -27,7 +31,7 @@ package struct Suspicion: Hashable, Sendable {
         for accuser in accusers { confirm(by: accuser) }
     }
 
-    /// Whether this accuser was new.
+    /// Records an accuser. Returns false if it is already listed or the list is full.
     @discardableResult
     package mutating func confirm(by accuser: NodeID) -> Bool {
         guard accusers.count < GossipLimit.accusers, !accusers.contains(accuser) else {
@@ -37,12 +41,12 @@ package struct Suspicion: Hashable, Sendable {
         return true
     }
 
-    /// When the member is declared dead, with `witnesses` alive members besides this node and the
-    /// suspect.
+    /// Returns when the member is declared dead, given the number of alive members other than this
+    /// node and the suspect.
     ///
-    /// No more confirmations are waited for than witnesses are left to give. When at least two
-    /// nodes are left and every one of them accuses, nobody remains who could vouch for it: half
-    /// of the shortest time is then enough for it to refute.
+    /// The expected confirmations are capped at that number. If at least two nodes remain and all
+    /// of them suspect the member, the timeout is half the minimum, which still leaves time to
+    /// refute.
     package func deadline(witnesses: Int) -> Instant {
         if countsAccusers, accusers.count >= max(2, witnesses + 1) { return start + shortest / 2 }
         return start
@@ -51,7 +55,8 @@ package struct Suspicion: Hashable, Sendable {
                 shortest: shortest, longest: longest)
     }
 
-    /// longest − (longest − shortest) · log(confirmations + 1) / log(wanted + 1), within bounds.
+    /// Returns Lifeguard's suspicion timeout for C of K expected confirmations: max − (max − min) ·
+    /// log(C + 1) / log(K + 1), but at least min.
     package static func timeout(
         confirmations: Int, wanted: Int, shortest: Duration, longest: Duration
     ) -> Duration {

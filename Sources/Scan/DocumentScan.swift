@@ -2,14 +2,14 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// Finds the documents of segments that match, and how many of their lines do when only that is
-/// asked for.
+/// Scans segments for documents that match a query. Also counts their matching lines when the query
+/// asks only for counts.
 struct DocumentScan {
-    /// A document with a match.
+    /// A document that matches the query.
     struct Candidate {
-        /// Points into a segment of the snapshot, which lives as long as the task.
+        /// Points into a segment of the task's snapshot, which stays alive as long as the task.
         let record: RecordView
-        /// 1 when lines are not counted.
+        /// The number of matching lines, or 1 when the query does not count lines.
         var lines: Int
     }
 
@@ -17,17 +17,18 @@ struct DocumentScan {
     let selector: DocumentSelector
     let plan: TrigramPlan
     var matcher: LineMatcher
-    /// Nil when documents must be looked at one by one.
+    /// The prefilter that runs across record boundaries. Nil when each document must be searched
+    /// separately.
     private let scanner: RegionScanner?
     private(set) var found: [Candidate] = []
     private(set) var work = SearchWork()
-    /// The serial of a segment that the disk has damaged: what was found is not all.
+    /// The serial number of a segment that is corrupt on disk. When set, `found` is incomplete.
     private(set) var damaged: UInt64?
-    /// There was more to look at than may be.
+    /// Whether the scan used up its byte budget before it finished.
     private(set) var isSpent = false
     private let mostBytes: UInt64
     private let mostLines: Int
-    /// Bytes between two looks at the clock and the budget.
+    /// The number of bytes scanned between checks of the deadline and the byte budget.
     private static let stride = 128 << 10
 
     init(_ task: SearchTask) throws(PatternError) {
@@ -40,19 +41,20 @@ struct DocumentScan {
         mostLines = task.query.output == .counts ? task.query.limitPerDocument ?? .max : 1
     }
 
-    /// False when as many bytes were looked at as may be (G3).
+    /// Returns false once the search has scanned its maximum number of bytes (G3).
     mutating func mayGoOn() -> Bool {
         if work.scannedBytes >= mostBytes { isSpent = true }
         return !isSpent
     }
 
-    /// Scans pieces of one segment. False when `isOver` or the budget stopped it.
+    /// Scans regions of one segment. Returns false if `shouldStop` or the byte budget ended the
+    /// scan early.
     mutating func scan(
         _ pieces: [SegmentPieces.Piece], of segment: SegmentSnapshot, isOver: () -> Bool
     ) -> Bool {
         for piece in pieces {
             guard !isOver(), mayGoOn(), scan(piece, of: segment, isOver) else {
-                // Of a count that stopped somewhere it is not known how much it lacks.
+                // The last document's line count may be incomplete, so drop that document.
                 if isSpent, mostLines > 1, !found.isEmpty { found.removeLast() }
                 return false
             }
@@ -67,8 +69,8 @@ struct DocumentScan {
         return scanRecords(piece, of: segment, isOver)
     }
 
-    /// One scan for what every match contains over all records of a piece, headers and keys too:
-    /// what it finds there, and in documents that are not wanted, counts for nothing.
+    /// Runs the prefilter once over all bytes of a region, including record headers and keys.
+    /// Candidates outside a value, or in a document that the query excludes, are ignored.
     private mutating func scanRegion(
         _ piece: SegmentPieces.Piece, of segment: SegmentSnapshot, _ scanner: RegionScanner,
         _ isOver: () -> Bool
@@ -84,7 +86,7 @@ struct DocumentScan {
                 work.scannedBytes += UInt64(reached - stop)
                 stop = reached
             }
-            // It may begin before the stop and end behind it.
+            // A candidate may start before `stop` and end after it.
             let last = min(end, stop + scanner.reach - 1)
             guard let place = scanner.next(in: segment.bytes, from: position, to: last) else {
                 position = stop
@@ -102,7 +104,8 @@ struct DocumentScan {
         return true
     }
 
-    /// A match may lie at `place` of this record. Looks around it, and returns where to go on.
+    /// Verifies a prefilter candidate that lies in `record`. Returns the segment offset at which
+    /// the scan resumes.
     private mutating func look(
         at record: RecordView, _ offset: Int, of segment: SegmentSnapshot, place: Int,
         before end: Int
@@ -110,7 +113,7 @@ struct DocumentScan {
         let start = offset + record.valueStart
         if place < start { return start }
         let next = offset + record.size
-        // Where a line was found before, another one may be.
+        // A document that already matched has passed the filters and may have more matching lines.
         guard isOpen(record),
             isLatest(record) || !segment.isDead(at: offset) && task.wants(record, selector)
         else {
@@ -125,7 +128,7 @@ struct DocumentScan {
         return isOpen(record) ? min(next, start + onwards) : next
     }
 
-    /// One record after the other.
+    /// Searches the records of a region one at a time, without a prefilter.
     private mutating func scanRecords(
         _ piece: SegmentPieces.Piece, of segment: SegmentSnapshot, _ isOver: () -> Bool
     ) -> Bool {
@@ -159,7 +162,7 @@ struct DocumentScan {
         return false
     }
 
-    /// Looks into whole lines of a document, all or some of it.
+    /// Searches `lines`, which are complete lines covering all or part of a document.
     private mutating func look(into record: RecordView, _ lines: UnsafeRawBufferPointer) {
         work.documents += 1
         if !task.query.isDecidedByLines {
@@ -171,12 +174,12 @@ struct DocumentScan {
         }
     }
 
-    /// The latest that was found.
+    /// Returns whether `record` is the last entry of `found`.
     private func isLatest(_ record: RecordView) -> Bool {
         !found.isEmpty && found[found.count - 1].record.start == record.start
     }
 
-    /// More lines of this record can still be counted.
+    /// Returns whether the record's line count is still below `maxLines`.
     private func isOpen(_ record: RecordView) -> Bool {
         !isLatest(record) || found[found.count - 1].lines < mostLines
     }
@@ -187,29 +190,29 @@ struct DocumentScan {
             let last = found.count - 1
             found[last].lines = min(mostLines, found[last].lines + lines)
         } else {
-            // One by one they are counted where they are looked at.
+            // Without a prefilter, `inspect(into:_:)` has already counted the document.
             if scanner != nil { work.documents += 1 }
             found.append(Candidate(record: record, lines: lines))
         }
     }
 
-    /// Counts what the index of a segment was asked.
+    /// Adds the index lookup statistics of a segment to `work`.
     mutating func count(_ pieces: SegmentPieces) { work += pieces.work }
 
-    /// Looks into one document. What matches is not kept.
+    /// Returns whether one document matches, without adding it to `found`.
     mutating func matches(_ record: RecordView) -> Bool {
         work.documents += 1
         work.scannedBytes += UInt64(record.size)
         return matcher.hasMatch(in: record.value.bytes)
     }
 
-    /// Forgets what was found and goes on behind a key.
+    /// Clears `found` and restricts the rest of the scan to keys after `key`.
     mutating func restart(after key: Key?) {
         found = []
         if let key { task.after = key }
     }
 
-    /// Puts what was found in the order of keys. Calls `pause` now and then, for it takes a while.
+    /// Sorts `found` by key. Sorting can take long, so `pause` is called every 1,024 comparisons.
     mutating func sort(pause: () -> Void) {
         var comparisons = 0
         found.sort {

@@ -2,7 +2,8 @@ import GrepvineDistCore
 package import GrepvineSearch
 package import GrepvineStorage
 
-/// A segment that wants an index. Everything in it is immutable, so any thread may run it.
+/// A request to build the trigram index of one segment. The task is immutable, so any thread may
+/// run it.
 package struct IndexTask: Sendable {
     let order: IndexingOrder
     let unitSize: Int
@@ -12,8 +13,8 @@ package struct IndexTask: Sendable {
         self.unitSize = unitSize
     }
 
-    /// Reads the whole segment, some 150 MB a second, unless `isOver` says to give up. The index
-    /// lies in a file when there is a directory for it.
+    /// Builds the index by reading the entire segment, at about 150 MB/s, unless `shouldStop`
+    /// cancels it. The index is stored in a file if `directory` is given.
     package func run(
         in workspace: IndexWorkspace = IndexWorkspace(), directory: String? = nil,
         isOver: () -> Bool = { false }
@@ -47,23 +48,24 @@ package struct IndexTask: Sendable {
             index: SearchIndex(parts: parts.all, covered: segment.tail, in: directory))
     }
 
-    /// Bytes between two looks at whether to go on.
+    /// The number of bytes indexed between calls to `shouldStop`.
     private static let stride = 256 << 10
 
-    /// Nobody could take it, or finish it.
+    /// The report for a task that could not be started or did not finish.
     package var refusal: IndexReport { IndexReport(order: order, index: nil) }
 }
 
-/// What became of a task: its index, unless there was no memory or nobody to make it.
+/// The result of an `IndexTask`. `index` is nil if the task could not be run, was cancelled, ran
+/// out of memory or found corruption.
 package struct IndexReport: Sendable {
     package let order: IndexingOrder
     package let index: SearchIndex?
-    /// The serial of the segment when the disk has damaged it.
+    /// The serial number of the segment, if it is corrupt on disk.
     package var damaged: UInt64?
 }
 
 extension SegmentIndex {
-    /// Reads what `IndexTask` made.
+    /// Opens an index that `IndexTask` built. Returns nil if the index is malformed.
     init?(_ index: SearchIndex) {
         guard index.partCount == SegmentIndexParts.count else { return nil }
         self.init(

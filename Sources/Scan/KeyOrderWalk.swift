@@ -2,10 +2,10 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// The documents of several segments in the order of their keys, one at a time: for a search that
-/// may end early, or that wants few keys, so that the others need not be looked at.
+/// Iterates over the documents of several segments in key order. A search that may end early, or
+/// that covers few keys, uses it to avoid reading the other documents.
 struct KeyOrderWalk {
-    /// One segment with an index, and how far the walk is in its table of documents.
+    /// An indexed segment and the current position in its sorted document table.
     private struct Source {
         let segment: SegmentSnapshot
         let index: SegmentIndex
@@ -17,17 +17,18 @@ struct KeyOrderWalk {
     private let task: SearchTask
     private let selector: DocumentSelector
     private var sources: [Source] = []
-    /// What was found in the bytes that no index covers, in order of keys.
+    /// Matching documents from the bytes that no index covers, in key order.
     private var others: ArraySlice<DocumentScan.Candidate> = []
-    /// Bytes of the values that were handed out so far, and the last one's key.
+    /// The total size in bytes of the records returned so far.
     private(set) var walkedBytes = 0
     private(set) var last: Key?
-    /// The serial of a segment that the disk has damaged: what follows is not all.
+    /// The serial number of a segment that is corrupt on disk. When set, the iteration skips
+    /// documents.
     private(set) var damaged: UInt64?
-    /// Documents of the key range that was asked for, dead ones too.
+    /// The number of indexed documents in the requested key range, including dead ones.
     let documents: Int
 
-    /// A document; `matches` when that is known already.
+    /// A document, and whether it is already known to match.
     struct Step {
         let record: RecordView
         let matches: Bool
@@ -51,7 +52,8 @@ struct KeyOrderWalk {
         self.documents = documents
     }
 
-    /// What is not covered by an index goes in between. Call once, before the first step.
+    /// Starts the iteration and merges in the matches from unindexed bytes. Call once, before
+    /// `next`.
     mutating func start(with others: [DocumentScan.Candidate]) {
         self.others = others[...]
         for number in sources.indices { advance(number) }
@@ -82,7 +84,7 @@ struct KeyOrderWalk {
         return step
     }
 
-    /// To the next document that is wanted.
+    /// Advances a cursor to its next live document that is in the search's scope.
     private mutating func advance(_ number: Int) {
         sources[number].head = nil
         let (segment, index) = (sources[number].segment, sources[number].index)
@@ -101,7 +103,8 @@ struct KeyOrderWalk {
         }
     }
 
-    /// The documents of one segment from a key on that begin with a prefix.
+    /// Returns the range of a segment's document table whose keys have `prefix` and are not below
+    /// `first`.
     private static func range(
         in segment: SegmentSnapshot, _ index: SegmentIndex, from first: [UInt8], _ prefix: [UInt8]
     ) -> Range<Int> {
@@ -128,7 +131,8 @@ struct KeyOrderWalk {
 }
 
 extension GrepPosition {
-    /// Something of the document of this key may still have to be returned.
+    /// Returns whether the document with the given key may have hits that earlier pages did not
+    /// return.
     fileprivate func leaves(_ other: UnsafeRawBufferPointer) -> Bool {
         key.bytes.withUnsafeBytes {
             line > 0 ? !other.lexicographicallyPrecedes($0) : $0.lexicographicallyPrecedes(other)
@@ -137,7 +141,8 @@ extension GrepPosition {
 }
 
 extension SearchTask {
-    /// The search is for this document's content.
+    /// Returns whether the search covers this record: an unexpired value in a requested partition
+    /// that passes the filters and follows the resume position.
     func wants(_ record: RecordView, _ selector: DocumentSelector) -> Bool {
         guard record.kind == .value, partitions.contains(record.partition) else { return false }
         if let expiry = record.expiry, expiry <= time { return false }

@@ -2,17 +2,19 @@ import GrepvineDistCore
 package import GrepvineSearch
 import GrepvineStorage
 
-/// One search under way. Usually the documents that match are found first, segment by segment, and
-/// put in key order; then their hits are made batch by batch, as they are asked for. So memory is a
-/// few words per matching document, whatever the documents hold.
+/// A running search over a snapshot of this node's segments. It normally finds all matching
+/// documents first, segment by segment, sorts them by key, and then builds their hits one batch at
+/// a time on demand. Memory use is therefore a few words per matching document, regardless of
+/// document size.
 ///
-/// With a limit, or for a few keys, documents are looked at in key order instead, for as long as
-/// that seems to be less work.
+/// A query with a limit or a narrow key prefix visits documents in key order instead, as long as
+/// that is estimated to be cheaper.
 package struct Search {
     private var task: SearchTask
     private var scan: DocumentScan
     private var walk: KeyOrderWalk?
-    /// Bytes that a walk may look at before it is given up.
+    /// The number of bytes that key-order iteration may visit before the search falls back to a
+    /// scan.
     private var walkBytes = Int.max
     private var pieces: [SegmentPieces] = []
     private var isPrepared = false
@@ -21,9 +23,10 @@ package struct Search {
     private var matchingLines = 0
     private var documents = 0
 
-    /// Bytes of lines in one batch.
+    /// The target size of one batch, in bytes.
     private static let batchBytes = 64 << 10
-    /// Scanning this much is nothing to save on.
+    /// A scan of at most this many bytes is too cheap to be worth replacing with key-order
+    /// iteration.
     private static let littleBytes = 4 << 20
 
     package init(_ task: SearchTask) throws(PatternError) {
@@ -31,16 +34,17 @@ package struct Search {
         scan = try DocumentScan(task)
     }
 
-    /// The next batch, which may be empty. `isOver` ends the search early; `isSliceOver` ends this
-    /// batch, so that whoever waits hears that the search goes on.
+    /// Returns the next batch, which may be empty. `shouldStop` ends the search early.
+    /// `shouldYield` ends only this batch, so that the requester learns that the search is still
+    /// running.
     package mutating func report(isOver: () -> Bool, isSliceOver: () -> Bool) -> SearchReport {
-        // The matcher asks as well: one document may take longer than there is time.
+        // The matcher polls too, because a single document may outlast the deadline.
         withoutActuallyEscaping(isOver) { isOver in
             scan.matcher.isOver = isOver
             defer { scan.matcher.isOver = nil }
             let report = nextReport(isOver: isOver, isSliceOver: isSliceOver)
             guard let damaged = scan.damaged ?? walk?.damaged else { return report }
-            // Another owner has what is lacking here.
+            // Reject the search, so that the coordinator retries it on another owner.
             var refusal = SearchReport.refusal(task.id, .unknown)
             refusal.damaged = damaged
             return refusal
@@ -50,7 +54,7 @@ package struct Search {
     private mutating func nextReport(
         isOver: () -> Bool, isSliceOver: () -> Bool
     ) -> SearchReport {
-        // All that the owner was asked for it refused.
+        // This owner rejected every requested partition.
         if task.partitions.isEmpty { return last(.whole) }
         if !isPrepared, !prepare(isOver: isOver), isStopped { return last(.deadline) }
         if walk != nil, let report = walkOn(isOver: isOver, isSliceOver: isSliceOver) {
@@ -85,16 +89,16 @@ package struct Search {
         return SearchReport(id: task.id, hits: batch.hits, state: .goesOn)
     }
 
-    /// A scan ended early and nothing can be made of it. When it was for the bytes that it read,
-    /// what it found before is returned all the same.
+    /// Whether an early end of the scan makes its results unusable. A scan that only exhausted its
+    /// byte budget still returns the documents it found.
     private var isStopped: Bool { !scan.isSpent }
 
     private var end: SearchState { scan.isSpent ? .bytes : .whole }
 
-    /// What was done so far.
+    /// Statistics of the work done so far.
     var work: SearchWork { scan.work }
 
-    /// A copy of this search that continues from here for another task.
+    /// Returns a copy of this search that continues from the current position for another task.
     func forked(for task: SearchTask) -> Search {
         var copy = self
         copy.task = task
@@ -117,7 +121,8 @@ package struct Search {
         batch.hits.append(hit)
     }
 
-    /// No node needs to send more than the whole query may return.
+    /// Whether this node has exceeded the limit of the entire query, so that further hits are not
+    /// needed.
     private var limitReached: Bool {
         guard let limit = task.query.limit else { return false }
         return (task.query.output == .lines ? matchingLines : documents) > limit
@@ -129,7 +134,8 @@ package struct Search {
         return report
     }
 
-    /// What is only counted was counted while it was found.
+    /// Builds the hit of a matching document. Count-only queries reuse the line count from the
+    /// scan.
     private mutating func hit(_ candidate: DocumentScan.Candidate) -> DocumentHit? {
         let record = candidate.record
         guard !hasExpired(record) else { return nil }
@@ -141,14 +147,16 @@ package struct Search {
             record.value.bytes, key: key, version: version, behind: task.position)
     }
 
-    /// Since it was found: whoever shares a run may have come later.
+    /// Checks expiry again, because a task that joined a shared scan may have a later time than the
+    /// scan.
     private func hasExpired(_ record: RecordView) -> Bool {
         record.expiry.map { $0 <= task.time } ?? false
     }
 }
 
 extension Search {
-    /// Asks the indexes, and decides between a scan and a walk. False when that ended early.
+    /// Queries the indexes and chooses between a scan and key-order iteration. Returns false if it
+    /// was stopped early.
     private mutating func prepare(isOver: () -> Bool) -> Bool {
         isPrepared = true
         for segment in task.snapshot {
@@ -179,7 +187,8 @@ extension Search {
         return true
     }
 
-    /// The next batch of a walk. Nil when it was given up: the scan goes on behind its last key.
+    /// Returns the next batch of a key-order iteration. Returns nil when the search falls back to a
+    /// scan, which resumes after the last visited key.
     private mutating func walkOn(isOver: () -> Bool, isSliceOver: () -> Bool) -> SearchReport? {
         guard var walk else { return nil }
         var batch = Batch(mostHits: task.batchDocuments)
@@ -213,6 +222,6 @@ extension Search {
 }
 
 extension DocumentHit {
-    /// About so many bytes of an answer.
+    /// The approximate size of the hit in a reply, in bytes.
     package var size: Int { lines.reduce(key.bytes.count + 64) { $0 + $1.text.count + 32 } }
 }

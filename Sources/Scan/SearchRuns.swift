@@ -1,42 +1,47 @@
 package import GrepvineDistCore
 import GrepvineSearch
 
-/// The searches of one node, and which of them share a run (G3).
+/// Schedules a node's searches round-robin and lets identical searches share one scan (G3).
 ///
-/// Equal searches are one run until its first hits. Those go to everybody who asked, and from then
-/// on each goes on by itself with a copy of what was found, at its own pace: so nobody waits for a
-/// slow reader, and nothing is held for one but its place. A search that sees newer records than
-/// the run of its equals does not join it, it waits until that run has its first hits.
+/// Identical searches share a scan until it produces its first hits, which go to all of them. Each
+/// search then continues at its own rate with a copy of the scan's state, so a slow reader delays
+/// no other search and only its position has to be stored. A search whose snapshot is newer than
+/// that of a running identical scan does not join it, but waits until that scan has its first hits.
 package struct SearchRuns {
+    /// A submitted search and the scan that it subscribes to.
     private struct Member {
         var task: SearchTask
         let end: Instant
         var run: UInt64
-        /// The member's own search, once the run has its first hits.
+        /// The subscriber's own copy of the search, once the shared scan has produced its first
+        /// hits.
         var search: Search?
-        /// Batches that may be made before more are asked for.
+        /// Flow control credit: the number of batches that may be produced before more are
+        /// requested.
         var credit = SearchRuns.ahead + 1
-        /// Another one began the run.
+        /// Whether another search started the scan.
         var isShared: Bool
-        /// How long it was worked on, waiting left out.
+        /// The time spent working on this search, excluding time spent waiting.
         var time = Duration.zero
-        /// When it was last told something.
+        /// The time of the last report sent for this search.
         var told: Instant
     }
 
+    /// One scan whose first batch is delivered to several identical searches.
     private struct Run {
         var task: SearchTask
         var members: [UInt64]
-        /// Nil until it begins.
+        /// Nil until the scan starts.
         var search: Search?
-        /// What everybody begins with, once it is there.
+        /// The first batch, which every subscriber receives. Nil until it is ready.
         var first: SearchReport?
         var time = Duration.zero
-        /// An equal one that began on older records and comes first.
+        /// The ID of an identical scan of an older snapshot that must produce its first hits before
+        /// this one starts.
         let isBehind: UInt64?
     }
 
-    /// What makes two searches equal.
+    /// The fields that must be equal for two searches to share a scan.
     private struct Question: Hashable {
         let query: GrepQuery
         let partitions: PartitionSet
@@ -51,21 +56,21 @@ package struct SearchRuns {
 
     private var members: [UInt64: Member] = [:]
     private var runs: [UInt64: Run] = [:]
-    /// The latest run of each question.
+    /// The ID of the most recent scan for each sharing key.
     private var latest: [Question: UInt64] = [:]
     private var lastRun: UInt64 = 0
-    /// Every member, the one that was served last at the end.
+    /// The IDs of all searches in round-robin order, the most recently served last.
     private var order: [UInt64] = []
 
-    /// Batches made before they are asked for, so that the work does not rest while the last one is
-    /// on its way.
+    /// The number of batches produced ahead of demand, so that the search keeps running while the
+    /// previous batch is in flight.
     private static let ahead = 1
-    /// How long one is worked on before the next one's turn, and how long nobody hears anything.
+    /// The length of one search's turn, and the interval between heartbeats to waiting searches.
     private static let slice = Duration.milliseconds(500)
 
     package init() {}
 
-    /// Somebody waits for something.
+    /// Whether any search has credit for another batch.
     package var hasWork: Bool { members.values.contains { $0.credit > 0 } }
 
     package mutating func open(_ task: SearchTask, now: Instant) {
@@ -84,7 +89,8 @@ package struct SearchRuns {
         order.append(task.id)
     }
 
-    /// A run that has not begun begins with what its latest member sees.
+    /// Adds a task to a scan that has not started or that reads the same snapshot; returns false
+    /// otherwise. A scan that has not started adopts the snapshot of its newest subscriber.
     private mutating func join(_ number: UInt64, _ task: SearchTask) -> Bool {
         guard let run = runs[number], run.search == nil || task.seesTheSame(as: run.task) else {
             return false
@@ -94,19 +100,20 @@ package struct SearchRuns {
         return true
     }
 
-    /// One more batch is wanted.
+    /// Grants a search credit for one more batch.
     package mutating func next(_ id: UInt64) {
         guard let credit = members[id]?.credit, credit <= Self.ahead else { return }
         members[id]?.credit = credit + 1
     }
 
-    /// Uses up one of a member's credits for a report sent to it.
+    /// Consumes one credit for a report sent to a search.
     private mutating func spend(_ id: UInt64) {
         guard let credit = members[id]?.credit, credit > 0 else { return }
         members[id]?.credit = credit - 1
     }
 
-    /// Nothing more is wanted. Tells what was done for nobody, unless others go on with it.
+    /// Cancels a search. The report accounts for the wasted work, unless other searches still share
+    /// the scan.
     package mutating func cancel(_ id: UInt64) -> SearchReport? {
         guard let member = remove(id) else { return nil }
         var report = SearchReport(id: id, state: .whole)
@@ -116,7 +123,8 @@ package struct SearchRuns {
         return report
     }
 
-    /// A run goes with its last member; while there are others, what it does is theirs.
+    /// Removes a search, and its scan if no subscriber remains. Otherwise the scan's work is
+    /// attributed to a remaining subscriber.
     private mutating func remove(_ id: UInt64) -> (member: Member, run: Run?)? {
         guard let member = members.removeValue(forKey: id) else { return nil }
         order.removeAll { $0 == id }
@@ -131,7 +139,8 @@ package struct SearchRuns {
         return (member, run)
     }
 
-    /// Works for one that waits, and for all that share its run. Gives what can be sent then.
+    /// Runs one time slice for the next search that has credit, and for all searches that share its
+    /// scan. Returns the reports to send.
     package mutating func advance(
         clock: () -> Instant, isCancelled: (UInt64) -> Bool = { _ in false }
     ) -> [SearchReport] {
@@ -148,7 +157,8 @@ package struct SearchRuns {
         return reports + signsOfLife(now: now)
     }
 
-    /// Whoever waits for its turn hears in time that it will come: silence is taken for failure.
+    /// Returns empty progress reports for searches that have waited a time slice for their turn,
+    /// because the coordinator treats silence as a failure.
     private mutating func signsOfLife(now: Instant) -> [SearchReport] {
         order.filter { id in
             members[id].map { $0.credit > 0 && $0.told + Self.slice <= now } ?? false
@@ -173,7 +183,7 @@ extension SearchRuns {
         return work(on: member.run, clock, isCancelled)
     }
 
-    /// The report for a search that was cancelled while it was running.
+    /// Returns the report for a search that was cancelled while it was running.
     private mutating func withdrawn(_ report: SearchReport) -> SearchReport {
         if let report = cancel(report.id) { return report }
         var report = report
@@ -181,21 +191,22 @@ extension SearchRuns {
         return report
     }
 
-    /// One slice of what members share.
+    /// Runs a shared scan for one time slice.
     private mutating func work(
         on number: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
     ) -> [SearchReport] {
         guard let run = runs[number] else { return [] }
         var search: Search
         do throws(PatternError) {
-            // Taken out, so that it is not copied.
+            // Move the search out of the dictionary to avoid a copy-on-write.
             if let begun = runs[number]?.search.take() {
                 search = begun
             } else {
                 search = try Search(run.task)
             }
         } catch {
-            // The coordinator compiled the same pattern, so it is of another version.
+            // The coordinator compiled this pattern successfully, so it must be running a different
+            // version.
             return run.members.map { finish($0, .unknown) }
         }
         let start = clock()
@@ -215,7 +226,7 @@ extension SearchRuns {
         return waiting(run).flatMap { begin($0) }
     }
 
-    /// Whoever waits hears that the search goes on.
+    /// Returns an empty progress report for each subscriber of the scan that has credit.
     private mutating func goesOn(_ number: UInt64) -> [SearchReport] {
         (runs[number].map(waiting) ?? []).map {
             spend($0)
@@ -227,7 +238,7 @@ extension SearchRuns {
         run.members.filter { members[$0].map { $0.credit > 0 } ?? false }
     }
 
-    /// From the first hits on a member is by itself.
+    /// Gives a subscriber its own copy of the shared search and delivers the first batch.
     private mutating func begin(_ id: UInt64) -> [SearchReport] {
         guard let member = members[id], let run = runs[member.run], let first = run.first,
             let search = run.search
@@ -263,7 +274,7 @@ extension SearchRuns {
         return report
     }
 
-    /// Ends one that may still share a run.
+    /// Ends a search that may still share a scan, and returns its final report.
     private mutating func finish(_ id: UInt64, _ state: SearchState) -> SearchReport {
         var report = SearchReport(id: id, state: state)
         if let member = members[id] {

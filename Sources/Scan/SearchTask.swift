@@ -1,22 +1,22 @@
 package import GrepvineDistCore
 package import GrepvineStorage
 
-/// A search of this node's own replicas, for the search thread: everything in it is immutable, so
-/// no lock is needed.
+/// A request to search this node's replicas, run on the search thread. It refers only to immutable
+/// data, so it needs no lock.
 package struct SearchTask: Sendable {
     package let id: UInt64
     package let query: GrepQuery
     package let partitions: PartitionSet
-    /// Only keys above this one: where an owner that failed had got to.
+    /// Restricts the search to keys above this one. Used to resume where a failed owner stopped.
     package internal(set) var after: Key?
-    /// Only what comes behind this: earlier pages returned the rest.
+    /// The pagination cursor's position. Earlier pages returned all hits up to it.
     package var position: GrepPosition?
-    /// What has expired by now does not match.
+    /// The time against which expiry is checked. Expired values do not match.
     package let time: WallTime
     package let snapshot: [SegmentSnapshot]
-    /// Give up after this long.
+    /// The time after which the search is abandoned.
     package let budget: Duration
-    /// Bytes that it may look at (G3); nil for all.
+    /// The maximum number of bytes to scan (G3), or nil for no limit.
     package var mostBytes: Int?
 
     package init(
@@ -36,34 +36,36 @@ package struct SearchTask: Sendable {
         self.batchDocuments = batchDocuments
     }
 
-    /// Documents in one batch.
+    /// The maximum number of documents in one batch.
     package var batchDocuments = 256
 
-    /// Both look at the same records.
+    /// Returns whether both tasks read the same records.
     func seesTheSame(as other: SearchTask) -> Bool {
         snapshot.count == other.snapshot.count
             && zip(snapshot, other.snapshot).allSatisfy { $0.holdsTheSame(as: $1) }
     }
 }
 
-/// Whether more of a search follows and, if not, why.
+/// The status of a search after a batch: still in progress, or the reason it ended.
 package enum SearchState: UInt8, Sendable {
     case goesOn = 0
-    /// Everything was searched.
+    /// The search covered all requested data.
     case whole = 1
-    /// Time was over before.
+    /// The deadline passed before the search finished.
     case deadline = 2
-    /// As many bytes were looked at as may be.
+    /// The search scanned its maximum number of bytes.
     case bytes = 3
-    /// Nothing was searched, the owner knows no such search: ask another.
+    /// The owner does not know this search or cannot run it. The coordinator should try another
+    /// owner.
     case unknown = 4
-    /// Nothing was searched, the owner takes no more searches now: ask another.
+    /// The owner accepts no more searches at present and searched nothing. The coordinator should
+    /// try another owner.
     case overloaded = 5
 
     package var isLast: Bool { self != .goesOn }
     package var isRefusal: Bool { self == .unknown || self == .overloaded }
 
-    /// What an answer lacks because of it.
+    /// The reason that this state makes a grep result incomplete, or nil if it does not.
     package var reason: GrepSummary.Reason? {
         switch self {
         case .goesOn, .whole: nil
@@ -75,21 +77,21 @@ package enum SearchState: UInt8, Sendable {
     }
 }
 
-/// One batch of a search, in key order.
+/// One batch of a search's hits, in key order, with the search's status.
 package struct SearchReport: Sendable {
     package var id: UInt64
     package var hits: [DocumentHit]
     package var state: SearchState
-    /// Told with the last one.
+    /// Work statistics. Set only in the final report.
     package var work = SearchWork()
-    /// The serial of a segment that the disk has damaged.
+    /// The serial number of a segment that the search found corrupt on disk.
     package var damaged: UInt64?
-    /// Another search did most of that work.
+    /// Whether another search, whose scan this one shared, did most of `work`.
     package var isShared = false
-    /// Nobody wants it any more; this is what was done until then.
+    /// Whether the search was cancelled. `work` then covers the time up to the cancellation.
     package var isCancelled = false
 
-    /// A search that could not even begin.
+    /// Returns the report for a search that this node cannot run.
     package static func refusal(_ id: UInt64, _ state: SearchState = .overloaded) -> SearchReport {
         SearchReport(id: id, state: state)
     }

@@ -2,22 +2,23 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// What of a segment a search must look at: all of it or, where an index covers it, the units that
-/// may hold a match.
+/// The byte ranges of a segment that a search must scan: the candidate blocks from the trigram
+/// index, plus all bytes that no index covers.
 struct SegmentPieces {
+    /// A contiguous range of a segment to scan.
     struct Piece {
-        /// Bytes of the segment.
+        /// Byte offsets in the segment.
         let range: Range<Int>
-        /// The record that the first of them belongs to.
+        /// The offset of the record that contains the first byte of `range`.
         let record: Int
     }
 
     private(set) var pieces: [Piece] = []
-    /// What no index covers.
+    /// The regions that no index covers.
     private(set) var uncovered: [Piece] = []
     var bytes: Int { pieces.reduce(0) { $0 + $1.range.count } }
     private(set) var work = SearchWork()
-    /// Documents that the index lists.
+    /// The number of documents in the segment's index.
     private(set) var documents = 0
 
     init(_ segment: SegmentSnapshot, _ plan: TrigramPlan) {
@@ -46,7 +47,7 @@ struct SegmentPieces {
         work.skippedBytes = UInt64(segment.tail - bytes)
     }
 
-    /// False when the index makes no sense.
+    /// Adds one region for each run of adjacent blocks. Returns false if the index is corrupt.
     private mutating func add(_ units: UnitSet, of index: SegmentIndex) -> Bool {
         for run in units.runs {
             guard let first = index.unit(run.lowerBound), let last = index.unit(run.upperBound - 1)

@@ -9,7 +9,8 @@ extension NodeScriptEngine {
     public static let lua = NodeScriptEngine(LuaEngine())
 }
 
-/// Runs each script in a new Lua state, so it has no state of its own.
+/// The Lua implementation of `ScriptEngine`. It is stateless: each script runs in a new
+/// interpreter.
 struct LuaEngine: ScriptEngine {
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,

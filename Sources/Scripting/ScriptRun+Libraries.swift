@@ -1,12 +1,14 @@
 import CLua
 import GrepvineTransport
 
-/// Functions of scripts beside commands: `redis.sha1hex`, `cmsgpack.pack` and `cmsgpack.unpack`.
+/// The Lua library functions that are implemented in Swift: `redis.sha1hex`, `cmsgpack.pack` and
+/// `cmsgpack.unpack`.
 extension ScriptRun {
-    /// Tables deeper than this are packed as nil.
+    /// Tables nested deeper than this are packed as nil.
     private static let deepestTable = 16
 
-    /// Pushes what the function gives. 1 for the text of an error.
+    /// Calls the library function named at stack index 1 and pushes its results. Returns 1 if it
+    /// pushed an error message, otherwise 0.
     func library(_ state: OpaquePointer, _ count: Int32) -> Int32 {
         switch String(decoding: string(1, state), as: UTF8.self) {
         case " sha1hex":
@@ -49,7 +51,7 @@ extension ScriptRun {
         }
     }
 
-    /// A table with the keys 1 to n is a list.
+    /// Packs a table as an array if its keys are exactly 1 to n, otherwise as a map.
     private func pack(
         table: Int32, _ state: OpaquePointer, _ writer: inout MsgpackWriter, depth: Int
     ) {
@@ -111,7 +113,7 @@ extension ScriptRun {
             for _ in 0..<count {
                 try unpack(&reader, state)
                 try unpack(&reader, state)
-                // Lua has no place for a value without a name.
+                // Skip entries whose key is nil or NaN, which Lua tables do not allow.
                 let key = lua_type(state, -2)
                 if key == LUA_TNIL || key == LUA_TNUMBER && lua_tonumber(state, -2).isNaN {
                     lua_settop(state, -3)

@@ -3,20 +3,22 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 
-/// One run of a Lua script on one key (docs/decisions/0034). It sees the value that the key holds,
-/// and changes it as its commands say: the same function of the same value every time.
+/// One execution of a Lua script (decision 0034). The script's commands read and change a
+/// `TransactionContext`, not the store, so the script can be rerun.
 final class ScriptRun {
-    /// A script takes some tenths of a second at most, for nothing else is done meanwhile.
+    /// Limits a script to a few tenths of a second, because it blocks the node's thread.
     private static let mostSteps: Int32 = 20_000_000
     private static let mostMemory = 32 << 20
-    /// How deep tables may lie in one another in an answer.
+    /// Maximum nesting depth of tables in a script's reply.
     private static let deepest = 7
     private static let mostElements = 1 << 20
 
     private var space: Workspace
-    /// Elements that the answer has so far: tables may hold one another.
+    /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
+    /// make the reply arbitrarily large.
     private var elements = 0
-    /// Goes on although some keys were not read; nil when it must begin anew for each.
+    /// Supplies assumed values for keys that have not been read yet, so that the script can
+    /// continue. If nil, the script is rerun for each such key.
     private let assume: ScriptAssumption?
 
     private init(_ space: Workspace, _ assume: ScriptAssumption?) {
@@ -24,7 +26,8 @@ final class ScriptRun {
         self.assume = assume
     }
 
-    /// Runs the script with `KEYS` and `ARGV` as given. When it fails nothing is changed.
+    /// Runs a script with the given `KEYS` and `ARGV`. If the script fails, its writes are
+    /// discarded.
     static func run(
         _ text: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
         in space: inout Workspace, assuming assume: ScriptAssumption? = nil
@@ -50,7 +53,7 @@ final class ScriptRun {
                 let run = Unmanaged<ScriptRun>.fromOpaque(itself!).takeUnretainedValue()
                 return run.call(state!, count)
             }, itself)
-        guard let lua = opened else { return .error("OOM no memory for a script") }
+        guard let lua = opened else { return .error("OOM not enough memory to start the Lua interpreter") }
         defer { grepvine_lua_close(lua) }
         let state = grepvine_lua_state(lua)!
         pushVersion(state)
@@ -68,18 +71,20 @@ final class ScriptRun {
         return reply(-1, state, depth: 0)
     }
 
-    /// Errors of commands begin with a code in capitals, those of Lua do not.
+    /// Prepends `ERR` unless the message already starts with an upper-case error prefix. Command
+    /// errors have one; Lua's own errors do not.
     private static func withCode(_ text: [UInt8]) -> String {
         let code = text.prefix { (65...90).contains($0) }
         let hasCode = code.count > 2 && text.dropFirst(code.count).first == UInt8(ascii: " ")
         return (hasCode ? "" : "ERR ") + String(decoding: text, as: UTF8.self)
     }
 
-    /// What is wrong with a text that is no script; nil when it is one.
+    /// Compiles a script without running it. Returns the error reply, or nil if the script is
+    /// valid.
     static func fault(in text: [UInt8]) -> String? {
         let never: grepvine_lua_call = { _, _, _ in 0 }
         guard let lua = grepvine_lua_open(mostMemory, mostSteps, never, nil) else {
-            return "OOM no memory for a script"
+            return "OOM not enough memory to start the Lua interpreter"
         }
         defer { grepvine_lua_close(lua) }
         let failed = text.withUnsafeBytes { bytes in
@@ -92,7 +97,8 @@ final class ScriptRun {
         return "ERR Error compiling script (new function): \(String(cString: error))"
     }
 
-    /// `redis.REDIS_VERSION`, and the same as a number with a byte for each part.
+    /// Sets `redis.REDIS_VERSION` and `redis.REDIS_VERSION_NUM`, which has one byte per version
+    /// component.
     private func pushVersion(_ state: OpaquePointer) {
         let text = ServerIdentity.redisVersion
         let number = text.split(separator: ".").reduce(0) { $0 << 8 | (Int($1) ?? 0) }
@@ -104,7 +110,7 @@ final class ScriptRun {
         lua_settop(state, -2)
     }
 
-    /// A global list of strings.
+    /// Sets the global `name` to an array of strings.
     private func push(_ strings: ArraySlice<[UInt8]>, _ name: String, _ state: OpaquePointer) {
         lua_createtable(state, Int32(clamping: strings.count), 0)
         for (index, string) in strings.enumerated() {
@@ -127,7 +133,8 @@ final class ScriptRun {
         return Array(UnsafeRawBufferPointer(start: start, count: length))
     }
 
-    /// One command of the script.
+    /// Executes one `redis.call` or library call and pushes its result. Returns 1 if that is an
+    /// error message, otherwise 0.
     private func call(_ state: OpaquePointer, _ count: Int32) -> Int32 {
         if lua_type(state, 1) == LUA_TSTRING, string(1, state).first == UInt8(ascii: " ") {
             return library(state, count)
@@ -146,7 +153,8 @@ final class ScriptRun {
         return 0
     }
 
-    /// A reply as Lua sees it: null is false, a status is a table.
+    /// Pushes a reply using Redis's RESP2-to-Lua conversion: null becomes false and a status
+    /// becomes a table.
     private func push(_ reply: OperationReply, _ state: OpaquePointer) {
         switch reply {
         case .null: lua_pushboolean(state, 0)
@@ -177,7 +185,8 @@ final class ScriptRun {
         lua_setfield(state, -2, name)
     }
 
-    /// What Lua gives back as a reply: numbers lose their fraction, lists end at the first nil.
+    /// Converts a Lua value to a reply as Redis does: numbers are truncated to integers and arrays
+    /// end at the first nil.
     private func reply(_ index: Int32, _ state: OpaquePointer, depth: Int) -> OperationReply {
         switch lua_type(state, index) {
         case LUA_TNUMBER:
@@ -188,7 +197,8 @@ final class ScriptRun {
         case LUA_TTABLE:
             guard depth < Self.deepest, elements < Self.mostElements,
                 lua_checkstack(state, 4) == 1
-            else { return .error("ERR the answer of the script is too long or too deep") }
+            else { return .error("ERR script reply exceeds the limit of \(Self.mostElements) elements or"
+                + " \(Self.deepest) nesting levels") }
             return table(index, state, depth: depth)
         default: return .null
         }

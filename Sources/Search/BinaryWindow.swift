@@ -1,25 +1,29 @@
-/// Which part of a document ripgrep has searched when it notices a NUL byte. It reads 64 KiB at a
-/// time, looks at what it read, and searches the whole lines in it; so what counts is the end of
-/// the last line before the read that brought the NUL.
+/// Computes how much of a document ripgrep has searched when it detects a NUL byte. ripgrep reads
+/// 64 KiB at a time, checks the new bytes for NUL, and then searches the complete lines in its
+/// buffer. The cutoff is therefore the end of the last complete line before the read that contains
+/// the NUL.
 struct BinaryWindow {
-    /// The lines before this were searched.
+    /// The offset up to which lines were searched.
     private(set) var start = 0
 
     private static let capacity = 64 << 10
 
+    /// Simulates ripgrep's reads up to the NUL byte at `offset`.
+    ///
     /// - Parameters:
-    ///   - context: lines that are kept in front of what is read next, when there may be context.
-    ///   - visited: ends of the lines that are hits or context, ascending: these are not kept.
+    ///   - context: The number of context lines that stay in the buffer across reads.
+    ///   - visited: The end offsets of hit and context lines, ascending. These lines do not stay in
+    ///     the buffer.
     init(
         of offset: Int, in bytes: UnsafeRawBufferPointer, context: Int = 0, visited: [Int] = []
     ) {
         var capacity = Self.capacity
-        // The buffer holds these bytes of the document.
+        // The simulated buffer holds the document's bytes `bufferStart..<bufferEnd`.
         var kept = 0
         var filled = 0
         while true {
             if filled - kept == capacity { capacity *= 2 }
-            // It looks at three bytes first: there might be a byte order mark.
+            // ripgrep first reads three bytes to check for a byte order mark.
             let free = filled == 0 ? 3 : capacity - (filled - kept)
             let end = min(bytes.count, filled + free)
             guard end <= offset else { return }

@@ -1,19 +1,19 @@
 import GrepvineDistCore
 
-/// Walks over the lines of one document that are hits. The document may grow by whole lines while
-/// it does.
+/// Iterates over the hit lines of one document: those that match or, in an inverted search, those
+/// that do not. The document may grow by complete lines between calls.
 struct HitLines {
     let isInverted: Bool
-    /// Where the next line to look at begins.
+    /// The start offset of the next line to examine.
     private var index = 0
-    /// A byte of each matching line up to `known`, and which of them is next.
+    /// One byte offset in each matching line of the current batch, which ends at `searchedEnd`.
     private var places: [Int] = []
     private var nextPlace = 0
     private var known = 0
 
     init(isInverted: Bool) { self.isInverted = isInverted }
 
-    /// The next hit without its line feed.
+    /// Returns the range of the next hit line, without its line feed.
     mutating func next(
         in bytes: UnsafeRawBufferPointer, _ finder: inout LineFinder
     ) -> Range<Int>? {
@@ -39,7 +39,7 @@ struct HitLines {
         return nil
     }
 
-    /// How many hits there are, up to a limit. Where hits begin does not matter.
+    /// Counts the hit lines, up to `limit`, without locating their starts where possible.
     mutating func count(
         in bytes: UnsafeRawBufferPointer, upTo limit: Int, _ finder: inout LineFinder
     ) -> Int {
@@ -57,7 +57,7 @@ struct HitLines {
         return min(count, limit)
     }
 
-    /// A byte of the first matching line at or behind `index`.
+    /// Returns an offset in the first matching line at or after `index`.
     private mutating func nextMatch(
         in bytes: UnsafeRawBufferPointer, _ finder: inout LineFinder
     ) -> Int? {

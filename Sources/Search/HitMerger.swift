@@ -1,50 +1,52 @@
 package import GrepvineDistCore
 
-/// Joins the hits of several owners, each in order of keys, into one stream in order of keys (G1).
+/// Merges the key-ordered hits of several owners into one key-ordered stream (G1).
 ///
-/// A hit comes out only when no source can still bring one before it. The caller asks only the
-/// sources in `wants` for more, so what is held is one batch per source.
+/// A hit is emitted only when no source can still deliver an earlier one. The caller requests more
+/// only from `drainedSources`, so at most one batch per source is buffered.
 package struct HitMerger: Sendable {
+    /// The buffered hits of one owner.
     private struct Source: Sendable {
-        /// Ascending by key; what is before `next` was taken.
+        /// Sorted by key. Hits before `next` have been consumed.
         var hits: [DocumentHit] = []
         var next = 0
         var isFinished = false
-        /// The last key that came from this source.
+        /// The last key received from this source.
         var last: Key?
 
         var isEmpty: Bool { next == hits.count }
     }
 
     private var sources: [Source]
-    /// The last key that came out: a copy from a source that brings it later is dropped.
+    /// The last key emitted. A duplicate that another source delivers later is dropped.
     private var lastKey: Key?
 
-    /// One more source: an owner that takes over from another.
+    /// Adds a source, for an owner that takes over from another.
     package mutating func addSource() { sources.append(Source()) }
 
     package init(sources count: Int) {
         sources = Array(repeating: Source(), count: count)
     }
 
-    /// The sources whose hits are all taken and that may bring more.
+    /// The unfinished sources that have no buffered hits.
     package var wants: [Int] {
         sources.indices.filter { sources[$0].isEmpty && !sources[$0].isFinished }
     }
 
     private var isWaiting: Bool { sources.contains { $0.isEmpty && !$0.isFinished } }
 
-    /// No hit will come any more.
+    /// Whether all sources are finished and all hits have been emitted.
     package var isFinished: Bool { sources.allSatisfy { $0.isEmpty && $0.isFinished } }
 
-    /// Something of this source is held back, because another one might bring what comes before it.
+    /// Returns whether hits of this source are buffered because another source might deliver an
+    /// earlier key.
     package func isHolding(_ source: Int) -> Bool { !sources[source].isEmpty }
 
-    /// Hits held back because another source might bring an earlier one.
+    /// The number of hits buffered because another source might deliver an earlier key.
     package var buffered: Int { sources.reduce(0) { $0 + $1.hits.count - $1.next } }
 
-    /// Takes a batch, ascending by key and behind all that its source brought before. Hits that are
-    /// out of order are dropped: they come from a peer, and order is what the stream promises.
+    /// Adds a batch, whose keys must ascend and follow the source's earlier keys. Out-of-order hits
+    /// are dropped, because they come from a peer and the stream guarantees order.
     package mutating func append(_ hits: [DocumentHit], from source: Int) {
         guard !sources[source].isFinished else { return }
         var kept = Array(sources[source].hits[sources[source].next...])
@@ -58,16 +60,16 @@ package struct HitMerger: Sendable {
         sources[source].last = last
     }
 
-    /// The source brings nothing more. What it brought is kept.
+    /// Marks a source as finished. Its buffered hits are still emitted.
     package mutating func finish(_ source: Int) { sources[source].isFinished = true }
 
-    /// Forgets what a finished source brought and nobody has taken.
+    /// Discards the buffered hits of a finished source.
     package mutating func drop(_ source: Int) {
         (sources[source].hits, sources[source].next) = ([], 0)
     }
 
-    /// The next hit in order, or nil when a source in `wants` must bring more first. Of several
-    /// copies of one key the highest version comes out.
+    /// Returns the next hit in key order, or nil if none is left or a source in `drainedSources`
+    /// must deliver first. If several sources have the same key, the highest version is returned.
     package mutating func next() -> DocumentHit? {
         while !isWaiting {
             guard let first = firstSource else { return nil }
@@ -78,7 +80,7 @@ package struct HitMerger: Sendable {
         return nil
     }
 
-    /// The one that brings the lowest key.
+    /// The source whose next hit has the lowest key.
     private var firstSource: Int? {
         var first: Int?
         for index in sources.indices where !sources[index].isEmpty {

@@ -1,22 +1,24 @@
 import GrepvineDistCore
 
-/// Gathers the hits of one document with their numbers, matches and context. It may be given the
-/// document again with more lines behind those that it had, and goes on there.
+/// Collects the hit lines of one document with their line numbers, match ranges and context lines.
+/// `collect` may be called again with more lines appended to the document, and resumes where it
+/// stopped.
 struct LineCollector {
     private(set) var lines: [DocumentHit.Line] = []
     private(set) var hits = 0
-    /// Matches in the hits.
+    /// The total number of matches in the hit lines.
     private(set) var matches = 0
-    /// Lines of context still owed to the last hit.
+    /// The number of after-context lines still to be added for the last hit.
     private(set) var owed = 0
     private let query: GrepQuery
     private var hitLines: HitLines
-    /// Everything before this was returned or passed over, and so many lines it was.
+    /// The offset of the first line not yet collected or skipped. `lineNumber` is that line's
+    /// 1-based number.
     private var index = 0
     private var number = 1
-    /// Lines up to this one, and their context, are on earlier pages.
+    /// The number of the last line that earlier pages returned, not counting its after-context.
     private let returned: Int
-    /// That context ends here.
+    /// The end offset of the after-context that earlier pages returned.
     private var shown = 0
 
     init(_ query: GrepQuery, behind position: GrepPosition? = nil) {
@@ -49,14 +51,14 @@ struct LineCollector {
         }
     }
 
-    /// The lines since the last time.
+    /// Removes and returns the lines collected since the last call.
     mutating func takeLines() -> [DocumentHit.Line] {
         defer { lines.removeAll(keepingCapacity: true) }
         return lines
     }
 
-    /// Begins behind the lines that were returned. The context of the last one of them is not
-    /// shown again.
+    /// Skips the lines that earlier pages returned. The after-context of the last one is not
+    /// repeated.
     private mutating func passReturned(in bytes: UnsafeRawBufferPointer) {
         func behind(_ lines: Int, from start: Int) -> Int {
             var place = start
@@ -70,8 +72,8 @@ struct LineCollector {
         shown = behind(query.after, from: index)
     }
 
-    /// Behind the last hit that the limit allows, lines that match are shown as such and not
-    /// counted.
+    /// Adds one line of after-context. Once the hit limit is reached, a matching context line is
+    /// marked as a match but not counted.
     private mutating func addTrailing(
         of bytes: UnsafeRawBufferPointer, isPastLimit: Bool, _ finder: inout LineFinder
     ) {
@@ -89,7 +91,8 @@ struct LineCollector {
         unsafe add(index..<end, of: bytes, isMatch: false, &finder)
     }
 
-    /// Matches are looked for where there are some: in hits, or in what surrounds inverted ones.
+    /// Appends a line. Match ranges are computed only for lines that have them: hits, or the
+    /// context lines of an inverted search.
     private mutating func add(
         _ line: Range<Int>, of bytes: UnsafeRawBufferPointer, isMatch: Bool,
         _ finder: inout LineFinder
@@ -106,7 +109,8 @@ struct LineCollector {
         index = min(line.upperBound + 1, bytes.count)
     }
 
-    /// Where the context before a hit begins, not before what was returned already.
+    /// Returns the start offset of a hit's before-context, excluding lines that were already
+    /// returned.
     private func contextStart(of line: Int, in bytes: UnsafeRawBufferPointer) -> Int {
         var start = line
         var wanted = query.before

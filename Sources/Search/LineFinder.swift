@@ -1,9 +1,10 @@
 import GrepvineDistCore
 
-/// Finds matching lines in a document, the cheapest way that its pattern allows: a scan for the
-/// literal that it is, a scan for bytes that it needs and the automaton on their lines, or the
-/// automaton on everything.
+/// Finds the matching lines of a document with the cheapest strategy that the pattern allows: a
+/// plain literal search, a prefilter whose candidate lines the automaton verifies, or the automaton
+/// alone.
 struct LineFinder: Sendable {
+    /// The search strategy chosen for a pattern.
     enum Plan {
         case everyLine
         case literal(Literal, LiteralScanner)
@@ -11,12 +12,13 @@ struct LineFinder: Sendable {
         case automaton
     }
 
-    /// What every match must contain, and how to find it.
+    /// A fast scanner for bytes that every match must contain. It yields candidates for the
+    /// automaton to verify.
     enum Filter: Sendable {
         case literals(LiteralScanner)
         case window(WindowScanner)
 
-        /// Bytes of what is found.
+        /// The maximum number of bytes that the prefilter needs to recognise a candidate.
         var reach: Int {
             switch self {
             case .literals(let scanner): scanner.reach
@@ -35,20 +37,21 @@ struct LineFinder: Sendable {
     let plan: Plan
     private let endsLinesWithCRLF: Bool
     private let longestMatch: Int?
-    /// Nothing but a match itself says that it is one: not what is around it.
+    /// Whether the pattern has no look-around assertions, so that a match does not depend on the
+    /// surrounding bytes.
     private let isContextFree: Bool
     private let automaton: Automaton
-    /// Nil when the plan never needs it.
+    /// Nil if the strategy never needs the lazy DFA.
     private var states: LazyDFA?
     private var simulation: Simulation?
     private var spanFinder: SpanFinder?
-    /// Lines that the filter let through, and bytes that it passed over: a filter that finds
-    /// something in most lines only costs time.
+    /// The number of candidates that the prefilter reported in `prefilteredBytes` bytes. A
+    /// prefilter that reports most lines only costs time and is bypassed.
     private var filteredLines = 0
     private var filteredBytes = 0
     private var pace = Pace()
 
-    /// What the automata did so far, for tests of the bounds.
+    /// Work counters of the automata, for tests of the complexity bounds.
     struct Work: Hashable, Sendable {
         var states = LazyDFA.Work()
         var simulatedScalars = 0
@@ -61,13 +64,14 @@ struct LineFinder: Sendable {
             hasGivenUp: states?.hasGivenUp ?? false)
     }
 
-    /// Asked now and then whether to stop, in the midst of a document as well.
+    /// A callback that is polled periodically, also within a document, and returns true to stop the
+    /// search.
     var isOver: (() -> Bool)? {
         get { pace.isOver }
         set { pace.isOver = newValue }
     }
 
-    /// The finder was told to stop: its results since then are incomplete.
+    /// Whether `shouldStop` returned true. Results since then are incomplete.
     var isStopped: Bool { pace.isStopped }
 
     init(_ query: GrepQuery) throws(PatternError) {
@@ -86,10 +90,11 @@ struct LineFinder: Sendable {
         }
     }
 
-    /// Below this a literal is in so many lines that looking for it first is no gain.
+    /// A literal with a lower rarity occurs in too many lines to be a useful prefilter.
     private static let leastRarity = 105
 
-    /// A window must be so much rarer than literals are, because looking for it takes longer.
+    /// The factor by which a byte sequence must be rarer than the literals to be preferred, because
+    /// scanning for it is slower.
     private static let windowCost = 4.0
 
     private static func filter(for syntax: Syntax) -> Filter? {
@@ -105,9 +110,9 @@ struct LineFinder: Sendable {
         return WindowScanner(window).map(Filter.window)
     }
 
-    /// Looks at lines from `start` on, which begins a line. Appends a byte of each line among them
-    /// that matches and returns where the first line that it did not look at begins: the end of the
-    /// text when it was told to stop.
+    /// Searches some lines from `start`, which must be a line start, and appends one offset in each
+    /// matching line. Returns the start of the first line not searched, or the end of the text if
+    /// the search was stopped.
     mutating func appendMatches(
         in bytes: UnsafeRawBufferPointer, from start: Int, to places: inout [Int]
     ) -> Int {
@@ -129,13 +134,14 @@ struct LineFinder: Sendable {
         return unsafe min(bytes.count, bytes.lineFeed(from: place, to: bytes.count) + 1)
     }
 
-    /// How many lines match, when that can be known without asking where they are.
+    /// Counts the matching lines if the pattern is a plain literal. Returns nil otherwise.
     func count(in bytes: UnsafeRawBufferPointer, upTo limit: Int) -> Int? {
         guard case .literal(_, let scanner) = plan else { return nil }
         return unsafe scanner.lines(in: bytes, from: 0, upTo: limit)
     }
 
-    /// Nil when a match was appended.
+    /// Searches with the prefilter, falling back to the automaton when candidates are too frequent.
+    /// Returns the offset at which to resume, or nil if a verified candidate was appended.
     private mutating func filteredMatch(
         _ filter: Filter, in bytes: UnsafeRawBufferPointer, from start: Int, to places: inout [Int]
     ) -> Int? {
@@ -160,9 +166,9 @@ struct LineFinder: Sendable {
         return unsafe appendByAutomaton(in: bytes, from: index, to: &places)
     }
 
-    /// Whether a match lies around a place that the filter found, and where to go on looking:
-    /// behind the line, or only behind that place when no more had to be looked at. `start` begins
-    /// a line.
+    /// Verifies a prefilter candidate at `offset`. `next` is where the search resumes: after the
+    /// line, or just after the candidate if only the bytes around it were checked. `start` must be
+    /// a line start.
     mutating func look(
         around place: Int, in bytes: UnsafeRawBufferPointer, from start: Int
     ) -> (isMatch: Bool, next: Int) {
@@ -171,7 +177,7 @@ struct LineFinder: Sendable {
             let first = unsafe bytes.lineStart(of: place, from: start)
             return (unsafe firstByAutomaton(in: bytes, from: first, to: end) != nil, end + 1)
         }
-        // No part of a match is farther away than the longest one.
+        // A match that includes the candidate lies within `maxMatchLength` bytes of it.
         let last = min(bytes.count, place + longestMatch)
         let end = unsafe bytes.lineFeed(from: place, to: last)
         var first = unsafe bytes.lineStart(of: place, from: max(start, place - longestMatch))
@@ -182,8 +188,8 @@ struct LineFinder: Sendable {
         return (true, unsafe bytes.lineFeed(from: end, to: bytes.count) + 1)
     }
 
-    /// Large pieces are searched in four places at once, small ones and what is left of a pattern
-    /// with too many states line by line.
+    /// Searches with the automaton alone. Large texts are searched in four interleaved lanes. Small
+    /// texts, and patterns on which the lazy DFA gave up, are searched one matching line at a time.
     private mutating func appendByAutomaton(
         in bytes: UnsafeRawBufferPointer, from start: Int, to places: inout [Int]
     ) -> Int {
@@ -206,7 +212,7 @@ struct LineFinder: Sendable {
         return unsafe min(bytes.count, bytes.lineFeed(from: place, to: bytes.count) + 1)
     }
 
-    /// Whether this line alone matches.
+    /// Returns whether the single line `start..<end` matches.
     mutating func matches(
         _ bytes: UnsafeRawBufferPointer, lineFrom start: Int, to end: Int
     ) -> Bool {
@@ -222,7 +228,7 @@ struct LineFinder: Sendable {
     mutating func firstByAutomaton(
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
     ) -> Int? {
-        // An empty line has no byte for the automaton to read: only its end.
+        // An empty line has no byte for the DFA to read, so use the NFA.
         if start == end { return unsafe simulate(bytes, from: start, to: end) }
         switch unsafe states?.firstMatch(in: bytes, from: start, to: end, &pace) {
         case nil, .some(.none): return nil
@@ -248,11 +254,11 @@ struct LineFinder: Sendable {
         return nil
     }
 
-    /// The matches in the line `start..<end`, relative to its start.
+    /// Returns the match ranges in the line `start..<lineEnd`, relative to `start`.
     mutating func spans(
         in bytes: UnsafeRawBufferPointer, from start: Int, to lineEnd: Int
     ) -> [Range<Int>] {
-        // What belongs to the line's end is in no match.
+        // A carriage return that belongs to the line terminator is never part of a match.
         let hasReturn = unsafe endsLinesWithCRLF && lineEnd > start && bytes[lineEnd - 1] == 13
         let end = hasReturn ? lineEnd - 1 : lineEnd
         if case .literal(let literal, let scanner) = plan {

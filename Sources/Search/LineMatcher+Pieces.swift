@@ -1,10 +1,11 @@
 package import GrepvineDistCore
 
-/// Long documents, whose hits are handed out as they are found.
+/// Streaming search of large documents, which delivers hits as they are found.
 extension LineMatcher {
-    /// Finds the lines that `search` finds. `take` gets them in pieces, and the last piece, which
-    /// may have no lines, with `isLast`; nothing when there is no hit. It returns false when nobody
-    /// wants more. `pass` is told now and then up to where the document is not needed any more.
+    /// Finds the same lines as the non-streaming `search` and passes them to `emit` in batches. The
+    /// last batch has `isLast` set and may be empty; `emit` is never called if there is no hit.
+    /// `emit` returns false to stop the search. `progress` periodically receives the offset up to
+    /// which the document is no longer needed.
     package mutating func search(
         _ document: RawSpan, key: Key, version: Version, inPiecesOf size: Int = 256 << 10,
         passing pass: (Int) -> Void = { _ in },
@@ -19,7 +20,7 @@ extension LineMatcher {
                 let next = unsafe bytes.lineFeed(
                     from: min(end + size, bytes.count) - 1, to: bytes.count)
                 end = min(next + 1, bytes.count)
-                // Behind the last line that a NUL byte cannot take back all is as usual.
+                // Lines are streamed normally as long as no later NUL byte can affect them.
                 if query.binary != .isText,
                     let offset = unsafe scout.firstNUL(in: bytes, near: end, query)
                 {
@@ -36,7 +37,8 @@ extension LineMatcher {
         if isHeard { pieces.end(to: take) }
     }
 
-    /// What `search` does with a NUL byte, behind the lines that were handed out already.
+    /// Finishes the search of a document that contains a NUL byte, applying the query's binary mode
+    /// to the lines not yet emitted.
     private mutating func finish(
         _ pieces: inout Pieces, _ bytes: UnsafeRawBufferPointer, firstNUL offset: Int
     ) {
@@ -58,7 +60,7 @@ extension LineMatcher {
         pieces.hasHitBehindNUL = unsafe hasHit(betweenNULsOf: rest)
     }
 
-    /// Whether some line is a hit when a NUL byte ends lines, too.
+    /// Returns whether any line is a hit when NUL bytes also terminate lines.
     private mutating func hasHit(betweenNULsOf bytes: UnsafeRawBufferPointer) -> Bool {
         var start = 0
         while start < bytes.count {
@@ -73,13 +75,13 @@ extension LineMatcher {
     }
 }
 
-/// What was found of a document and not handed out yet.
+/// The hits of one document that have been found but not yet emitted.
 private struct Pieces {
     var collector: LineCollector
     let key: Key
     let version: Version
     var binaryOffset: Int?
-    /// The only thing that is said of hits behind a NUL byte.
+    /// Whether there is a hit after a NUL byte. Only its existence is reported.
     var hasHitBehindNUL = false
     private var isBegun = false
     private var hits = 0
@@ -91,10 +93,10 @@ private struct Pieces {
         self.version = version
     }
 
-    /// There may be more lines to show.
+    /// Returns whether more hit lines or context lines may follow.
     func isOpen(upTo limit: Int) -> Bool { collector.hits < limit || collector.owed > 0 }
 
-    /// False when nobody wants more.
+    /// Emits the collected lines, if any. Returns false if the consumer wants no more.
     mutating func hand(to take: (DocumentHit, Bool) -> Bool) -> Bool {
         let piece = next()
         guard !piece.lines.isEmpty else { return true }
@@ -118,17 +120,19 @@ private struct Pieces {
     }
 }
 
-/// Looks for a NUL byte so far ahead of the search that the lines before are hits whatever is found
-/// later: the search of a document with a NUL byte ends with the last line of the read before it.
+/// Scans for a NUL byte far enough ahead of the search that emitted hits never have to be
+/// retracted. This is needed because the search of a binary document ends at the last complete line
+/// before the read that contains the NUL (see `BinaryCutoff`).
 private struct NULScout {
     private static let step = 64 << 10
 
-    /// There is none before this.
+    /// The bytes before this offset contain no NUL.
     private var clean = 0
-    /// No line before that is longer.
+    /// An upper bound on the length of the lines before `scannedEnd`.
     private var longestLine = Self.step
 
-    /// Nil when nothing changes for the lines before `end`.
+    /// Returns the offset of the first NUL byte if it may affect the lines before `end`, and nil
+    /// otherwise.
     mutating func firstNUL(
         in bytes: UnsafeRawBufferPointer, near end: Int, _ query: GrepQuery
     ) -> Int? {
@@ -143,8 +147,8 @@ private struct NULScout {
         return nil
     }
 
-    /// A read is as long as the buffer, which doubles while it holds less than a line and the
-    /// context that is kept before it.
+    /// Returns the look-ahead distance in bytes. A ripgrep read fills its buffer, which doubles
+    /// until it holds a line and the context retained before that line.
     private func margin(_ query: GrepQuery) -> Int {
         let context = max(query.before, query.after)
         return Self.step + 2 * (min(context, 1 << 20) + 3) * longestLine

@@ -1,10 +1,11 @@
 package import GrepvineDistCore
 
-/// Looking at many documents at once. Where every match contains a literal, or bytes out of small
-/// sets, one scan for that runs over everything that lies between and around documents, too; what
-/// it finds there is nothing.
+/// Support for searching many documents in one pass. If the pattern has a prefilter, it runs over a
+/// contiguous memory region, including the bytes between documents. The caller ignores candidates
+/// outside documents.
 extension LineMatcher {
-    /// Nil when there is nothing to look for, so that documents must be looked at one by one.
+    /// The pattern's prefilter, or nil if it has none and each document must be searched
+    /// separately.
     package var regionScanner: RegionScanner? {
         switch finder.plan {
         case .literal(_, let scanner): RegionScanner(filter: .literals(scanner))
@@ -13,8 +14,8 @@ extension LineMatcher {
         }
     }
 
-    /// Whether the line around such a place is a match, and where to go on. `lines` are whole lines
-    /// of one document.
+    /// Verifies a prefilter candidate at `offset`, and returns whether its line matches and where
+    /// to resume. `lines` must be complete lines of one document.
     package mutating func look(
         around place: Int, in lines: UnsafeRawBufferPointer
     ) -> (isMatch: Bool, next: Int) {
@@ -24,20 +25,21 @@ extension LineMatcher {
         return unsafe finder.look(around: place, in: lines, from: 0)
     }
 
-    /// Lines that match in whole lines of a document, counted up to `limit`.
+    /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
+    /// `limit`.
     package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
         var hits = HitLines(isInverted: false)
         return unsafe hits.count(in: lines, upTo: limit, &finder)
     }
 
-    /// Whether some line matches in whole lines of a document: what a match in the document needs.
+    /// Returns whether any line matches in `lines`, which must be complete lines of one document.
     package mutating func hasMatchingLine(in lines: UnsafeRawBufferPointer) -> Bool {
         var hits = HitLines(isInverted: false)
         return unsafe hits.next(in: lines, &finder) != nil
     }
 
-    /// Whether counting its matching lines is all that a hit of the document takes: it has no NUL
-    /// byte that would change what counts, and nothing else is asked of it.
+    /// Returns whether a document's hit needs only its count of matching lines: the query asks for
+    /// counts or keys, has no JSON filter, and is not affected by a NUL byte in the document.
     package func isCounted(_ document: UnsafeRawBufferPointer) -> Bool {
         guard query.output == .counts || query.output == .keys, jsonFilter == nil else {
             return false
@@ -47,22 +49,22 @@ extension LineMatcher {
 }
 
 extension GrepQuery {
-    /// A document can only be a hit if one of its lines matches by itself, so lines may be looked
-    /// at wherever they lie.
+    /// Whether a document can be a hit only if one of its lines matches on its own, so that lines
+    /// can be searched independently of their document.
     package var isDecidedByLines: Bool {
         guard !options.inverted, output != .keysWithoutMatch else { return false }
         return binary == .isText || binary == .isSkipped
     }
 }
 
-/// Looks for what every match contains on its line.
+/// Scans a memory region, across document boundaries, for the bytes that every match must contain.
 package struct RegionScanner: Sendable {
     fileprivate let filter: LineFinder.Filter
 
-    /// Bytes of the longest of it.
+    /// The maximum number of bytes needed to recognise a candidate.
     package var reach: Int { filter.reach }
 
-    /// The leftmost place in `start..<end` where it lies whole.
+    /// Returns the offset of the leftmost candidate that lies entirely within `start..<end`.
     package func next(in region: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
         unsafe filter.first(in: region, from: start, to: end)
     }

@@ -1,19 +1,19 @@
 package import GrepvineDistCore
 
-/// Runs one query over documents, one after the other. It owns the automaton's cache, so each
-/// thread has its own.
+/// Runs one query over a sequence of documents. A matcher owns its lazy DFA cache, so each thread
+/// needs its own.
 ///
-/// The lines found are ripgrep's: a line feed ends a line, a carriage return is part of it unless
-/// the query says otherwise, a last line without a line feed counts, nothing follows a final line
-/// feed. Documents are bytes: what is not UTF-8 matches no class and hides nothing else. Patterns
-/// are Unicode as ripgrep's are. They differ from it only in what is refused (`(?-u)`, more than a
-/// thousand repetitions), by the version of Unicode, and in `$^`, which matches an empty line here
-/// as it does in grep.
+/// Lines follow ripgrep's rules: a line feed ends a line, a carriage return is part of the line
+/// unless the query enables CRLF, a last line without a line feed counts, and no empty line follows
+/// a final line feed. Documents are bytes: invalid UTF-8 matches no character class and does not
+/// hide other matches. Patterns are Unicode-aware, as in ripgrep. They differ from ripgrep's only
+/// in the rejected syntax (`(?-u)`, repetition counts above 1,000), in the Unicode version, and in
+/// `$^`, which matches an empty line as it does in grep.
 package struct LineMatcher: Sendable {
     let query: GrepQuery
     let jsonFilter: JSONFilter?
     var finder: LineFinder
-    /// What earlier pages returned of the document that is being searched.
+    /// The pagination position, if earlier pages returned part of the current document.
     private var position: GrepPosition?
 
     package init(_ query: GrepQuery) throws(PatternError) {
@@ -26,25 +26,25 @@ package struct LineMatcher: Sendable {
         finder = try LineFinder(query)
     }
 
-    /// Asked now and then whether to stop, in the midst of a document as well. For as long as its
-    /// caller waits: it is forgotten before that returns.
+    /// A callback that is polled periodically, also within a document, and returns true to stop the
+    /// search. The caller must reset it to nil before its own call returns.
     package var isOver: (() -> Bool)? {
         get { finder.isOver }
         set { finder.isOver = newValue }
     }
 
-    /// The matcher was told to stop: its results for the last document are incomplete and useless.
-    /// Mutating, so that nobody copies the whole matcher to ask.
+    /// Whether `shouldStop` returned true. The results for the last document are then incomplete
+    /// and must be discarded. The getter is mutating to avoid a copy of the matcher.
     package var isStopped: Bool { mutating get { finder.isStopped } }
 
-    /// True when `search` would find something.
+    /// Returns whether `search` would return a hit.
     package mutating func hasMatch(in document: RawSpan) -> Bool {
         let isHit = unsafe document.withUnsafeBytes { bytes in unsafe hasMatch(bytes) }
         return isHit && jsonFilter?.matches(document) ?? true
     }
 
-    /// The hits of one document in the form that the query asks for; nil when there are none, or
-    /// none behind what earlier pages returned of it.
+    /// Returns the hits of one document in the query's output mode, or nil if there are none after
+    /// `position`.
     package mutating func search(
         _ document: RawSpan, key: Key, version: Version, behind position: GrepPosition? = nil
     ) -> DocumentHit? {
@@ -58,13 +58,14 @@ package struct LineMatcher: Sendable {
 
     var work: LineFinder.Work { finder.work }
 
-    /// At most this many hits are looked for in one document.
+    /// The maximum number of hit lines to find in one document.
     var mostHits: Int {
         switch query.output {
         case .keys, .keysWithoutMatch: min(1, query.limitPerDocument ?? 1)
         case .counts, .matchCounts: query.limitPerDocument ?? .max
         case .lines:
-            // One more than the page takes: whether there is more is part of the answer.
+            // Find one hit more than the page limit, because the reply says whether more hits
+            // exist.
             min(
                 max(0, (query.limitPerDocument ?? .max) - (position?.matchingLines ?? 0)),
                 query.limit.map { $0 == .max ? $0 : $0 + 1 } ?? .max)
@@ -79,7 +80,8 @@ package struct LineMatcher: Sendable {
     }
 
     mutating func hasHit(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        // Nothing to look for: how keys are listed whatever their values are.
+        // An inverted pattern that matches every line has no hits. Key listings use this to avoid
+        // reading values.
         if query.options.inverted, case .everyLine = finder.plan { return false }
         var lines = HitLines(isInverted: query.options.inverted)
         return unsafe lines.next(in: bytes, &finder) != nil
@@ -98,7 +100,8 @@ package struct LineMatcher: Sendable {
         return hit.matchingLines > 0 ? hit : nil
     }
 
-    /// Finds hits in all of `bytes`. True when it read to their end, false when it had enough.
+    /// Finds the hits in `bytes`. Returns true if it read to the end, and false if it stopped at
+    /// the hit limit.
     private mutating func find(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) -> Bool {
@@ -142,13 +145,13 @@ package struct LineMatcher: Sendable {
 }
 
 extension LineMatcher {
-    /// Ends the search at the window in which the NUL byte is. What was found before it is
-    /// reported together with the fact, but counts and lists leave such a document out: a count
-    /// that stopped somewhere would be wrong.
+    /// Searches up to the `BinaryCutoff` of the first NUL byte. Lines found before it are reported
+    /// with the NUL's offset. Count and key outputs omit such a document, because a partial count
+    /// would be wrong.
     private mutating func findUpToNUL(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
-        // Most documents do not match, and then it does not matter what they hold.
+        // Most documents do not match, so check that before scanning for a NUL byte.
         if query.output != .keysWithoutMatch, unsafe !hasHit(bytes) { return }
         guard let offset = unsafe BinaryWindow.firstNUL(in: bytes) else {
             _ = unsafe find(in: bytes, &hit)
@@ -162,7 +165,7 @@ extension LineMatcher {
         if query.output != .lines { hit.matchingLines = 0 }
     }
 
-    /// Searches on with NUL bytes as ends of lines.
+    /// Searches the document with NUL bytes treated as line terminators.
     private mutating func findAroundNUL(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
@@ -186,7 +189,8 @@ extension LineMatcher {
         }
     }
 
-    /// What is kept of one read for the next one depends on which lines were shown.
+    /// Returns the cutoff for the NUL byte at `offset`. With context lines, the bytes that ripgrep
+    /// retains between reads depend on which lines it printed.
     mutating func window(
         of offset: Int, in bytes: UnsafeRawBufferPointer
     ) -> BinaryWindow {

@@ -8,8 +8,8 @@ import GrepvineStorage
     import Glibc
 #endif
 
-/// Writes records to a directory of their own, in files as a data directory has them. The manifest
-/// comes last: a directory without one is no backup.
+/// Writes a backup: a new directory of record files in the same format as the write-ahead log. The
+/// manifest is written last, so a directory without one is an incomplete backup.
 package struct BackupWriter {
     private let directory: String
     private var bytes: [UInt8] = []
@@ -17,18 +17,18 @@ package struct BackupWriter {
     private var keys = 0
     private var valueBytes = 0
 
-    /// Bytes of records in a file, unless a single one is longer.
+    /// Maximum bytes of records per file. A single larger record gets a file of its own.
     private static let fileSize = 32 << 20
 
-    /// - Parameter directory: is made, and must not hold anything yet.
+    /// Creates `directory`, or uses an existing one if it is empty.
     package init(_ directory: String) throws(StateError) {
         self.directory = directory
         if mkdir(directory, 0o755) != 0 {
             guard errno == EEXIST else { throw StateError.system("create", directory) }
             guard try DurableFile.names(in: directory).isEmpty else {
                 throw StateError(
-                    description: "\(directory) is not empty: name a new directory, or remove what"
-                        + " an unfinished backup has left there")
+                    description: "\(directory) is not empty; choose a new directory, or remove the"
+                        + " files of the unfinished backup")
             }
         }
         guard mkdir(directory + "/records", 0o755) == 0 else {
@@ -36,7 +36,7 @@ package struct BackupWriter {
         }
     }
 
-    /// Takes away what there is of a backup that nobody will finish.
+    /// Deletes the files and directories of an unfinished backup.
     package func discard() {
         for number in 0..<files { unlink("\(directory)/records/\(KeptFile.name(number + 1))") }
         rmdir(directory + "/records")
@@ -78,11 +78,11 @@ package struct BackupWriter {
         bytes.removeAll(keepingCapacity: true)
     }
 
-    /// Everything is on the disk when this returns.
+    /// Writes the last record file and the manifest. The backup is durable when this returns.
     ///
     /// - Parameters:
-    ///   - began: when the first key was read.
-    ///   - missing: partitions of which no owner could be asked.
+    ///   - began: The time at which the first key was read.
+    ///   - missing: The number of partitions that had no reachable owner.
     package mutating func finish(
         began: WallTime, missing: Int
     ) throws(StateError) -> BackupManifest {
@@ -95,15 +95,15 @@ package struct BackupWriter {
     }
 }
 
-/// What a backup holds, in lines of text: a name and a value each, and last a checksum of the lines
-/// before.
+/// Summary of a completed backup. It is stored as text: one name and value per line, followed by a
+/// CRC32C of those lines.
 package struct BackupManifest: Hashable, Sendable {
     package let began: WallTime
     package let keys: Int
     /// Total size of the values, in bytes.
     package let bytes: Int
     package let files: Int
-    /// Partitions that are not in it.
+    /// Number of partitions that the backup lacks.
     package let missing: Int
 
     package static let name = "manifest"
@@ -131,7 +131,7 @@ package struct BackupManifest: Hashable, Sendable {
         return lines + Array("crc32c \(RecordFiles.checksum(lines))\n".utf8)
     }
 
-    /// Nil for anything that `encoded` did not give.
+    /// Parses a manifest. Returns nil unless `text` is exactly the output of `encoded`.
     package init?(decoding text: [UInt8]) {
         var numbers: [String: Int] = [:]
         for line in text.split(separator: UInt8(ascii: "\n")).dropFirst() {
@@ -152,29 +152,28 @@ package struct BackupManifest: Hashable, Sendable {
 
     package init(of directory: String) throws(StateError) {
         guard let manifest = try Self.find(in: directory) else {
-            throw StateError(description: "\(directory) is no finished backup")
+            throw StateError(description: "\(directory) is not a completed backup: it has no manifest")
         }
         self = manifest
     }
 
-    /// Nil when the directory is no backup.
+    /// Reads the manifest in `directory`. Returns nil if there is none.
     private static func find(in directory: String) throws(StateError) -> BackupManifest? {
         let path = "\(directory)/\(Self.name)"
         guard access(path, F_OK) == 0, let text = try DurableFile.read(path, atMost: 4096)
         else { return nil }
         guard let manifest = BackupManifest(decoding: text) else {
-            throw StateError(description: "\(path) is damaged, or of a newer version")
+            throw StateError(description: "\(path) is corrupt or was written by a newer version")
         }
         return manifest
     }
 
-    /// Backups in a directory: that itself, or what lies right below it; and what is wrong with
-    /// those whose manifest cannot be read.
+    /// Lists the backup at `path`, or else the backups in its immediate subdirectories, oldest
+    /// first. Also returns one error for each unreadable manifest.
     package static func all(
         at path: String
     ) throws(StateError) -> (
-        found: [(path: String, manifest: BackupManifest)], damaged: [StateError]
-    ) {
+        found: [(path: String, manifest: BackupManifest)], corrupt: [StateError]) {
         if let manifest = try find(in: path) { return ([(path, manifest)], []) }
         var found: [(path: String, manifest: BackupManifest)] = []
         var damaged: [StateError] = []

@@ -4,17 +4,18 @@
     import Glibc
 #endif
 
-/// The data directory of a process with several nodes: a folder for each, and a file that says how
-/// many they are. Each holds its share of the cluster, so their number stays.
+/// Layout of the data directory of a process that runs one node per core: a subdirectory for each
+/// node and a `cores` file with their number. Each node stores its own partitions, so the number
+/// cannot change.
 package enum DataDirectory {
     private static let file = "cores"
 
-    /// Where the node of a core keeps its data; the first core is 0.
+    /// Returns the data directory of the node on `core`, counting from 0.
     package static func path(of core: Int, in directory: String) -> String {
         "\(directory)/core-\(core + 1)"
     }
 
-    /// Refuses a directory that was begun with another number of cores.
+    /// Throws if the directory was created with a different number of cores.
     package static func check(_ directory: String, cores: Int) throws(StateError) {
         let begun: Int
         if let text = try DurableFile.read("\(directory)/\(file)", atMost: 64) {
@@ -29,19 +30,19 @@ package enum DataDirectory {
         }
         guard begun == cores else {
             throw StateError(
-                description: "\(directory) was begun with --cores \(begun), and each core holds a"
-                    + " share of the data: start it with as many")
+                description: "\(directory) was created with --cores \(begun), and its data is"
+                    + " divided among those cores; start with --cores \(begun)")
         }
     }
 
-    /// Makes the directory that the folders of the cores go into.
+    /// Creates the parent directory of the per-core directories.
     package static func make(_ directory: String) throws(StateError) {
         guard mkdir(directory, 0o755) == 0 || errno == EEXIST else {
             throw StateError.system("create", directory)
         }
     }
 
-    /// Notes that this directory is for so many cores.
+    /// Durably records the number of cores that the directory was created with.
     package static func note(_ directory: String, cores: Int) throws(StateError) {
         try DurableFile.replace(
             directory, file, with: Array("\(cores)\n".utf8), mode: 0o644, isSynced: true)

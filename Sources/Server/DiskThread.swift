@@ -9,14 +9,15 @@ import GrepvineTransport
     import Glibc
 #endif
 
-/// Waits for the disk in place of the node's thread: syncs files, writes marks, and deletes what
-/// they make superfluous.
+/// Worker thread for blocking disk I/O. It syncs write-ahead log files, writes checkpoints and
+/// deletes the files that a checkpoint makes obsolete.
 final class DiskThread: @unchecked Sendable {
-    // Sendable: what it holds never changes but for `worker`, which only the node's thread uses.
+    // Sendable: all state is immutable except `worker`, which only the node's thread uses.
+    /// A request from the node's thread to the disk thread.
     enum Job: Sendable {
         case sync([Int32])
-        /// Files are synced, then the marks are there, and only then those others go, which may be
-        /// open.
+        /// Syncs the `after` files, then writes the checkpoint, and only then closes and deletes
+        /// the `removing` files.
         case marks(KeptMarks, after: [Int32], removing: [(serial: UInt64, descriptor: Int32?)])
     }
 
@@ -25,9 +26,10 @@ final class DiskThread: @unchecked Sendable {
     private let reports: Mailbox<Report>
     private var worker: WorkerThread?
 
+    /// The result of a job, sent back to the node's thread.
     enum Report: Sendable {
         case synced(Duration)
-        /// Marks with so many notes are there.
+        /// A checkpoint is durable. It covers the metadata records up to this sequence number.
         case keptMarks(noted: UInt64)
         case failed(StateError)
     }
@@ -40,10 +42,10 @@ final class DiskThread: @unchecked Sendable {
 
     func start(name: String) { worker = WorkerThread("\(name)-disk") { self.run() } }
 
-    /// One job at a time: the next one after its report.
+    /// Queues a job. The caller must wait for its report before posting the next one.
     func post(_ job: Job) -> Bool { jobs.post(job) }
 
-    /// What was posted is done first.
+    /// Finishes the queued jobs and joins the thread.
     func stop() {
         jobs.close()
         worker?.join()

@@ -4,10 +4,11 @@
     import Glibc
 #endif
 
-/// Small files that are there whole or not at all: written under a temporary name, renamed, and
-/// the directory synced.
+/// Reads and atomically replaces small files. A replacement writes a temporary file, renames it and
+/// syncs the directory.
 enum DurableFile {
-    /// Nil when there is none.
+    /// Reads an entire file. Returns nil if it does not exist, and throws if it exceeds `limit`
+    /// bytes.
     static func read(_ path: String, atMost limit: Int) throws(StateError) -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
@@ -26,7 +27,7 @@ enum DurableFile {
         }
     }
 
-    /// What is in a directory, in no order.
+    /// Returns the names of a directory's entries, unsorted.
     static func names(in directory: String) throws(StateError) -> [String] {
         guard let entries = opendir(directory) else { throw StateError.system("open", directory) }
         defer { closedir(entries) }
@@ -40,7 +41,8 @@ enum DurableFile {
         return names
     }
 
-    /// As `replace`, on a disk that may be full: a file beside it keeps the room for the next time.
+    /// Like `replace`, but also works on a full disk: if the write fails, a preallocated `reserve`
+    /// file is deleted to free space and the write is retried.
     static func replaceForCertain(
         _ directory: String, _ name: String, with bytes: [UInt8], isSynced: Bool
     ) throws(StateError) -> UInt64 {
@@ -57,7 +59,7 @@ enum DurableFile {
         if stat(reserve, &status) != 0 || status.st_size < size {
             let descriptor = open(reserve, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
             if descriptor >= 0 {
-                // Without room it is made some other time.
+                // If the disk is full, a later call allocates the reserve.
                 _ = posix_fallocate(descriptor, 0, off_t(2 * size))
                 close(descriptor)
             }
@@ -65,14 +67,14 @@ enum DurableFile {
         return syncs
     }
 
-    /// Returns how many times it waited for the disk.
+    /// Atomically replaces a file and returns the number of fsync calls made.
     @discardableResult
     static func replace(
         _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t, isSynced: Bool
     ) throws(StateError) -> UInt64 {
         let path = "\(directory)/\(name)"
         let temporary = path + ".tmp"
-        // What an earlier try left may have another mode.
+        // A temporary file left by an earlier attempt may have different permissions.
         unlink(temporary)
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw StateError.system("create", temporary) }
@@ -126,7 +128,7 @@ extension StateError {
 
     static func damaged(_ path: String) -> StateError {
         StateError(
-            description: "\(path) is damaged; restore it, or remove the directory to start as a"
-                + " new node")
+            description: "\(path) is corrupt; restore it, or remove the data directory to start as"
+                + " a new node")
     }
 }

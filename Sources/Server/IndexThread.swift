@@ -3,19 +3,20 @@ import GrepvineScan
 import GrepvineSearch
 import GrepvineTransport
 
-/// Makes the indexes of segments, one at a time, with what the other threads leave of the
-/// processor. Exchanges values with the node's thread through two bounded queues.
+/// Lowest-priority worker thread that builds the trigram indexes of segments, one at a time. It
+/// communicates with the node's thread through two bounded queues.
 final class IndexThread: @unchecked Sendable {
-    // Sendable: what it holds never changes but for `worker`, which only the node's thread uses.
+    // Sendable: all state is immutable except `worker`, which only the node's thread uses.
     private let tasks: Mailbox<IndexTask>
     private let reports: Mailbox<IndexReport>
     private let directory: String?
     private var worker: WorkerThread?
 
-    /// The node wants one index at a time.
+    /// Queue capacity. The node requests only one index at a time.
     static let capacity = 2
 
-    /// - Parameter directory: for indexes that must take no memory; nil when they may.
+    /// - Parameter directory: Where to store indexes as files to save memory; nil keeps them in
+    ///   memory.
     init(reports: Mailbox<IndexReport>, directory: String?) throws(SocketError) {
         self.directory = directory
         self.reports = reports
@@ -24,10 +25,10 @@ final class IndexThread: @unchecked Sendable {
 
     func start(name: String) { worker = WorkerThread("\(name)-index") { self.run() } }
 
-    /// False when the queue is full.
+    /// Queues a task. Returns false if the queue is full.
     func index(_ task: IndexTask) -> Bool { tasks.post(task) }
 
-    /// The index that is being made is given up.
+    /// Cancels the index build in progress and joins the thread.
     func stop() {
         tasks.close()
         worker?.join()
@@ -35,7 +36,7 @@ final class IndexThread: @unchecked Sendable {
 
     private func run() {
         grepvine_lower_thread_priority(39)
-        // Kept between indexes that follow one another.
+        // Reused by consecutive builds and released when the thread is idle.
         var workspace: IndexWorkspace?
         func forget() {
             guard workspace != nil else { return }

@@ -1,6 +1,7 @@
 import GrepvineTransport
 
-/// The keyring with its keys in the data directory, for the owner's eyes only.
+/// The file in the data directory that stores the gossip keyring, including the secret keys. Only
+/// its owner can read it (mode 0600).
 struct KeyringFile {
     let directory: String
     let fsync: FsyncPolicy
@@ -10,13 +11,12 @@ struct KeyringFile {
 
     var path: String { "\(directory)/\(Self.name)" }
 
-    /// Nil when the directory has none.
+    /// Reads the keyring. Returns nil if the file does not exist.
     func read() throws(StateError) -> KeyringContent? {
         guard let bytes = try DurableFile.read(path, atMost: 4096) else { return nil }
         guard let content = Self.decode(bytes) else {
             throw StateError(
-                description: "\(path) is damaged; remove it to start with the key of"
-                    + " --gossip-key-file")
+                description: "\(path) is corrupt; remove it to start with the key from --gossip-key-file")
         }
         return content
     }
@@ -27,7 +27,7 @@ struct KeyringFile {
             isSynced: fsync != .off)
     }
 
-    /// Magic, SHA-256 of the rest, the ring as letters have it.
+    /// Encodes the file: magic bytes, SHA-256 of the body, and the keyring in its wire format.
     static func encode(_ content: KeyringContent) -> [UInt8] {
         let body = content.encoded
         return magic + SHA256.digest(body) + body

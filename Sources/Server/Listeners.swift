@@ -1,13 +1,14 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The sockets that a server takes connections on.
+/// The server's listening TCP sockets.
 struct Listeners {
     let rpc: Listener
     let resp: Listener?
     let http: Listener?
 
-    /// RPC and gossip share one number, so with port 0 a number free for both is looked for.
+    /// Binds all listeners and the gossip socket. RPC (TCP) and gossip (UDP) share a port number,
+    /// so port 0 selects a number that is free for both.
     static func bind(
         _ configuration: ServerConfiguration
     ) throws(SocketError) -> (Listeners, DatagramSocket) {

@@ -7,20 +7,21 @@ package import GrepvineEngine
     import Glibc
 #endif
 
-/// Writes log events to a descriptor, one line each, and never makes its caller wait: a reader
-/// that does not keep up loses lines, and is told how many.
+/// Writes log events to a file descriptor, one per line, without blocking. If the reader falls
+/// behind, lines are dropped and a later line reports how many.
 ///
-/// One owner writes. Lines of several writers on one descriptor do not mix, because a line is
-/// one write of no more bytes than a pipe takes whole.
+/// A writer belongs to one thread. Several writers can share a descriptor without interleaving,
+/// because each line is a single write of at most `PIPE_BUF` bytes.
 package struct LogWriter: Sendable {
+    /// The format of log lines.
     package enum Format: String, Sendable {
-        /// For people.
+        /// Human-readable text.
         case text
         /// One JSON object per line.
         case json
     }
 
-    /// `PIPE_BUF`: a longer line could be torn or block.
+    /// `PIPE_BUF`, in bytes. A longer write to a pipe is not atomic and could block.
     private static let longestLine = 4096
 
     private let descriptor: Int32
@@ -28,10 +29,11 @@ package struct LogWriter: Sendable {
     private let minimum: LogEvent.Level
     private let node: String
     private var dropped: Int64 = 0
-    /// Takes the events in place of the descriptor.
+    /// If set, receives the events instead of the descriptor.
     private var handler: (@Sendable (NodeLogEvent) -> Void)?
 
-    /// `format` nil means text on a terminal and JSON otherwise.
+    /// Creates a writer for `descriptor`. A nil `format` selects text on a terminal and JSON
+    /// otherwise.
     package init(
         node: String, format: Format? = nil, minimum: LogEvent.Level = .info,
         descriptor: Int32 = STDERR_FILENO
@@ -42,13 +44,14 @@ package struct LogWriter: Sendable {
         self.node = node
     }
 
-    /// Hands every event to `handler`, on the thread that it happens on.
+    /// Creates a writer that passes every event to `handler`, on the thread that logs it.
     package init(node: String, handler: @escaping @Sendable (NodeLogEvent) -> Void) {
         self.init(node: node, format: .text, minimum: .debug)
         self.handler = handler
     }
 
-    /// Whether an event of this level would be written: ask before building a costly one.
+    /// Returns whether events of this level are logged. Check this before building an expensive
+    /// event.
     package func writes(_ level: LogEvent.Level) -> Bool { level >= minimum }
 
     package mutating func write(_ event: LogEvent, at time: WallTime) {
@@ -81,7 +84,7 @@ package struct LogWriter: Sendable {
             line.removeLast(line.count - Self.longestLine + 1)
         }
         line.append(UInt8(ascii: "\n"))
-        // A log that cannot be written has nowhere to complain.
+        // A failed write is ignored, because there is nowhere to report it.
         _ = line.withUnsafeBytes { Self.put(descriptor, $0) }
     }
 

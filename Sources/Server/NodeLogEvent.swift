@@ -1,20 +1,24 @@
 public import GrepvineDistCore
 import GrepvineEngine
 
-/// Something that happened to a node, for the log of the program that it runs in.
+/// A structured log event from an embedded node, for forwarding to the application's logger.
 public struct NodeLogEvent: Sendable, CustomStringConvertible {
+    /// The severity of a log event.
     public enum Level: String, Sendable, CaseIterable {
         case debug, info, warning, error
     }
 
+    /// The wall-clock time of the event.
     public let time: GrepvineTime
+    /// The event's severity.
     public let level: Level
-    /// The node that it happened to.
+    /// The name of the node that logged the event.
     public let node: String
-    /// Stable and constant, `member-joined`: what varies is in the fields.
+    /// The event's stable name, such as `member-joined`. Variable data is in `fields`.
     public let name: String
+    /// The event's attributes in logging order, with values formatted as text.
     public let fields: [(name: String, value: String)]
-    /// The whole event as one line.
+    /// The event formatted as one line of text.
     public let description: String
 
     init(_ event: LogEvent, node: String, at time: WallTime) {

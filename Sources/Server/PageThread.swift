@@ -2,9 +2,10 @@ import CLinux
 import GrepvineStorage
 import GrepvineTransport
 
-/// Takes the page faults of a growing store, so that no client waits for them.
+/// Worker thread that prefaults memory which the store is about to use, so that requests do not
+/// wait for page faults.
 final class PageThread: @unchecked Sendable {
-    // Sendable: what it holds never changes but for `worker`, which only the node's thread uses.
+    // Sendable: all state is immutable except `worker`, which only the node's thread uses.
     private let pages: Mailbox<UpcomingPage>
     private var worker: WorkerThread?
 
@@ -12,13 +13,15 @@ final class PageThread: @unchecked Sendable {
 
     func start(name: String) {
         worker = WorkerThread("\(name)-pages") { [pages] in
-            // At full priority: while it works, the node's thread cannot map or unmap memory.
+            // Runs at normal priority, because the node's thread cannot map or unmap memory while a
+            // prefault is in progress.
             grepvine_shorten_time_slice()
             pages.serve { for page in $0 { page.prefault() } }
         }
     }
 
-    /// When too many pages wait, the node's thread takes the fault itself.
+    /// Queues a page. If the queue is full the page is skipped, and the node's thread takes the
+    /// page fault.
     func prefault(_ page: UpcomingPage) { _ = pages.post(page) }
 
     func stop() {

@@ -8,18 +8,20 @@ package import GrepvineStorage
     import Glibc
 #endif
 
-/// A file with a copy of one memory segment, read as a whole (docs/storage.md).
+/// One write-ahead log file, loaded and validated. The file holds a header followed by the bytes of
+/// one memory segment.
 package struct RecordFile: Sendable {
     package let owner: NodeID
     package let records: KeptSegment
-    /// The file's first bytes are not what was written there.
+    /// Whether the header failed its checksum.
     let isHeadDamaged: Bool
-    /// Bytes that are missing at its end.
+    /// Number of bytes lost from the end of a truncated file.
     package let missing: Int
 
     private static let magic = Array("GRVRECS2".utf8)
 
-    /// Magic, serial, owner, bytes of records, and a checksum of them; then zeroes.
+    /// Encodes a file header: magic bytes, serial number, node ID, capacity in bytes and a checksum
+    /// of those, padded with zeroes.
     static func head(_ serial: UInt64, _ owner: NodeID, _ capacity: Int) -> [UInt8] {
         var head = ByteWriter(capacity: KeptFile.headSize)
         head.write(raw: magic)
@@ -34,15 +36,17 @@ package struct RecordFile: Sendable {
 
     static func damagedHead(_ path: String) -> StateError {
         StateError(
-            description: "\(path) is damaged at offset 0; remove it, and the other owners give back"
-                + " what was in it")
+            description: "\(path) has a corrupt header; remove the file, and the node will recover"
+                + " its records from other replicas")
     }
 
-    /// Nil for a file that was made, and then nothing was written to it.
+    /// Loads a file. Returns nil if the file was created but its header was never written.
     ///
     /// - Parameters:
-    ///   - isCold: its bytes stay in the file, and are read when somebody looks at them.
-    ///   - isBackup: the records of a backup stand in no other place, and need no sound head.
+    ///   - isCold: Whether to map the file and page it in on demand instead of copying it into
+    ///     memory.
+    ///   - isBackup: Whether to tolerate a corrupt header, because a backup's records have no other
+    ///     copy.
     package init?(
         _ path: String, isCold: Bool = false, isBackup: Bool = false
     ) throws(StateError) {
@@ -68,8 +72,8 @@ package struct RecordFile: Sendable {
         }
         guard head.starts(with: Self.magic) else {
             throw StateError(
-                description: "\(path) was written by another version of grepvine, in a format that"
-                    + " this one does not read; start with that version, or with a new directory")
+                description: "\(path) has a format from another version of grepvine; start with"
+                    + " that version or with a new data directory")
         }
         var reader = ByteReader(head.dropFirst(Self.magic.count))
         guard let serial = reader.readUInt64(), let high = reader.readUInt64(),
@@ -79,12 +83,13 @@ package struct RecordFile: Sendable {
         owner = NodeID(high: high, low: low)
         let bytes = Int(capacity) + MemorySegment.padding
         missing = max(0, KeptFile.headSize + MemorySegment.footprint(of: bytes) - length)
-        // Looking behind the end of a file that was cut short would end the process.
+        // A truncated file is not mapped, because access beyond its end would raise SIGBUS.
         if isCold, missing == 0 {
             guard
                 let segment = MemorySegment(bytes: bytes, of: descriptor, at: KeptFile.headSize)
             else { throw StateError.system("map", path) }
-            // What cannot be read is an error here, and would end the process later.
+            // Read the file once, so that an I/O error is thrown now instead of raising SIGBUS
+            // later.
             var chunk = [UInt8](repeating: 0, count: 1 << 20)
             for offset in stride(from: 0, to: length, by: chunk.count) {
                 guard pread(descriptor, &chunk, chunk.count, off_t(offset)) >= 0 else {
@@ -95,7 +100,7 @@ package struct RecordFile: Sendable {
             return
         }
         guard let segment = MemorySegment(bytes: bytes) else {
-            throw StateError(description: "there is no memory for \(path)")
+            throw StateError(description: "cannot load \(path): out of memory")
         }
         var offset = 0
         while offset < segment.room.count {

@@ -8,7 +8,8 @@ import GrepvineStorage
     import Glibc
 #endif
 
-/// What a file of records holds, for people who look at a data directory. The node need not run.
+/// Statistics and integrity findings for one record file, as shown by `grepvine inspect`. The node
+/// does not need to be running.
 package struct RecordFileReport: Sendable {
     package let path: String
     package let serial: UInt64
@@ -16,19 +17,19 @@ package struct RecordFileReport: Sendable {
     package private(set) var values = 0
     package private(set) var deletes = 0
     package private(set) var notes = 0
-    /// Bytes up to the end of the last record, and in all.
+    /// File offset of the end of the last record.
     package let used: Int
     package let size: Int
-    /// When the latest record was stamped.
+    /// Timestamp of the newest record.
     package let latest: WallTime
-    /// Where bytes of the file are that are no records, with records behind them.
+    /// Ranges of file offsets that are corrupt and are followed by valid records.
     package let damaged: [Range<Int>]
-    /// Bytes that are missing at the end of the file.
+    /// Number of bytes lost from the end of a truncated file.
     package let missing: Int
-    /// Bytes behind the last record that are something else.
+    /// Number of invalid bytes after the last record, left by a torn write.
     package let torn: Int
 
-    /// Nil for a file that nothing was written to.
+    /// Analyses a file. Returns nil if the file was created but never written.
     package init?(_ path: String, isBackup: Bool = false) throws(StateError) {
         guard let file = try RecordFile(path, isBackup: isBackup) else { return nil }
         self.path = path
@@ -55,7 +56,8 @@ package struct RecordFileReport: Sendable {
         self.latest = latest.wall
     }
 
-    /// Throws when the marks of a data directory are damaged; one without is fine.
+    /// Throws if the checkpoint in a data directory is corrupt. A missing checkpoint is not an
+    /// error.
     package static func checkMarks(at path: String) throws(StateError) {
         for directory in [path + "/records", path] {
             let file = "\(directory)/\(RecordFiles.marks)"
@@ -64,13 +66,14 @@ package struct RecordFileReport: Sendable {
             guard KeptMarks(decoding: bytes, checksum: RecordFiles.checksum) != nil else {
                 throw StateError(
                     description:
-                        "\(file) is damaged: after the next start the other owners fill the"
-                        + " node before it votes")
+                        "\(file) is corrupt; after its next start the node must recover"
+                            + " from other replicas before it counts towards quorums")
             }
         }
     }
 
-    /// The files of records that a path means: a file itself, or those of a directory.
+    /// Returns the record files in the directory `path` by serial number, or `path` itself if it is
+    /// a file.
     package static func files(at path: String) throws(StateError) -> [String] {
         for directory in [path + "/records", path] {
             guard let names = try? DurableFile.names(in: directory) else { continue }

@@ -11,44 +11,46 @@ import GrepvineTransport
     import Glibc
 #endif
 
-/// Copies of the store's segments, one file each, in `records/` of the data directory. The node's
-/// thread writes what was appended before anything leaves that depends on it; waiting for the disk
-/// is left to `DiskThread`, unless the policy is `always`.
+/// The write-ahead log (WAL): one file per store segment, in the data directory's `records/`. The
+/// node's thread writes appended records before it sends anything that depends on them.
+/// `DiskThread` does the fsyncs, except that with the `always` policy the node's thread may sync
+/// directly.
 final class RecordFiles: SegmentKeeper, @unchecked Sendable {
-    // Sendable: only the node's thread uses it once the node has begun.
+    // Sendable: after startup only the node's thread uses this object.
     let directory: String
     let policy: FsyncPolicy
-    /// A node may take the place of another one before it has any records.
+    /// The node ID written to file headers. It changes if the node replaces another member, which
+    /// happens before it has any records.
     var owner: NodeID
-    /// Files that take records, by serial.
+    /// Descriptors of the files that are open for writing, by serial number.
     private var descriptors: [UInt64: Int32] = [:]
-    /// Serials of the files with bytes that may not be on the disk yet.
+    /// Serial numbers of the files that have been written since their last fsync.
     private var unsynced: Set<UInt64> = []
-    /// Files that take no more records, and are open until they are on the disk; then their
-    /// descriptors.
+    /// Serial numbers of sealed files, which stay open until they are synced. Their descriptors
+    /// then move to `pendingClose`.
     private var finished: [UInt64] = []
     private var leaving: [Int32] = []
-    /// The directory, whose entries must be there, too.
+    /// Descriptor of the directory, which must be synced after a file is created.
     private let place: Int32
     private var hasNewFiles = false
-    /// Why a segment of some size found no room on the disk, and when to look again for such.
+    /// The current failure to allocate a file: its reason, the segment size in bytes, and when to
+    /// retry segments of that size or larger.
     private(set) var refusal: (reason: String, size: Int, again: Instant)?
-    /// The latest such reason, for people, and how much room was missing.
+    /// The most recent allocation failure, retained for status reports.
     private var lastRefusal: (reason: String, size: Int, time: Instant)?
     /// Size of each file in bytes, by serial.
     private var sizes: [UInt64: Int] = [:]
-    /// How far files hold at least zeroes: there a sync costs a third less, because the file system
-    /// has nothing to note.
+    /// Offset up to which each file has been written or zero-filled. Syncing a write below it is a
+    /// third faster, because no file system metadata changes.
     private var zeroed: [UInt64: Int] = [:]
     private static let zeroes = [UInt8](repeating: 0, count: 1 << 20)
     private var written: UInt64 = 0
     private var syncs: UInt64 = 0
     private var syncTime = Duration.zero
-    /// How long a sync takes at present: the average, in which each one counts half as much as the
-    /// one after it.
+    /// Exponentially weighted moving average of the fsync latency (weight 1/2).
     private var usualSync = Duration.zero
 
-    static let marks = "marks"
+    static let marks = "checkpoint"
     private static let longestMarks = 1 << 30
 
     init(directory: String, owner: NodeID, policy: FsyncPolicy) throws(StateError) {
@@ -66,7 +68,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
 
     private func path(_ serial: UInt64) -> String { "\(directory)/\(KeptFile.name(serial))" }
 
-    /// Makes the file of a new segment, with all the room that it will ever need.
+    /// Creates the file for a new segment and preallocates its full size. Returns false on failure.
     func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
         let now = SystemClock.now().instant
         if let refusal, now < refusal.again, segment.capacity >= refusal.size { return false }
@@ -75,7 +77,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
         guard descriptor >= 0 else { return refuse("create", path, segment.capacity, now) }
         let size = KeptFile.headSize + segment.footprint
         let code = posix_fallocate(descriptor, 0, off_t(size))
-        // Some file systems cannot; then writing tells.
+        // On file systems without fallocate, a full disk is detected only by a later write.
         guard
             code == 0
                 || (code == EOPNOTSUPP || code == EINVAL)
@@ -84,7 +86,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
                 RecordFile.head(serial, owner, segment.capacity), to: descriptor, at: 0)
         else {
             if code != 0 { errno = code }
-            let isRefused = refuse("make room for", path, segment.capacity, now)
+            let isRefused = refuse("allocate disk space for", path, segment.capacity, now)
             close(descriptor)
             unlink(path)
             return isRefused
@@ -148,7 +150,8 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
         return true
     }
 
-    /// Writes what was appended. An error is final: what was to be answered must not be.
+    /// Writes newly appended records to their files. An error is fatal: the pending replies must
+    /// not be sent.
     func write(_ node: inout Node) throws(StateError) {
         var failed: StateError?
         node.keepAll { serial, offset, bytes in
@@ -166,7 +169,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
         if let failed { throw failed }
     }
 
-    /// Writes zeroes behind what is there, for many syncs to come.
+    /// Writes up to 1 MiB of zeroes after `end` to speed up the following fsyncs.
     private func prepare(_ serial: UInt64, _ descriptor: Int32, after end: Int) -> Bool {
         guard end >= zeroed[serial] ?? 0, let size = sizes[serial] else { return true }
         let count = min(Self.zeroes.count, size - end)
@@ -178,7 +181,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
 
     var hasUnsynced: Bool { !unsynced.isEmpty }
 
-    /// Files that are to be synced by whoever takes them.
+    /// Returns the descriptors that need an fsync. The caller becomes responsible for syncing them.
     func takeUnsynced() -> [Int32] {
         defer {
             (unsynced, hasNewFiles) = ([], false)
@@ -188,16 +191,17 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
         return unsynced.sorted().compactMap { descriptors[$0] } + (hasNewFiles ? [place] : [])
     }
 
-    /// Too many files wait to be closed.
+    /// Whether so many sealed files are still open that they should be synced and closed now.
     var hasManyFinished: Bool { finished.count > 64 }
 
-    /// What was taken is on the disk.
+    /// Closes the sealed files. Call this only after the descriptors from `takeUnsyncedFiles` have
+    /// been synced.
     func closeFinished() {
         for descriptor in leaving { close(descriptor) }
         leaving = []
     }
 
-    /// Waits for the disk.
+    /// Syncs all unsynced files on the calling thread.
     func sync() throws(StateError) {
         let start = SystemClock.now().instant
         for descriptor in takeUnsynced() { try Self.sync(descriptor, in: directory) }
@@ -211,12 +215,13 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
         usualSync = (usualSync + time) / 2
     }
 
-    /// The disk is as fast as another thread would take over.
+    /// Whether an fsync currently takes no longer than a handoff to the disk thread.
     var isQuick: Bool { usualSync < .microseconds(500) }
 
     var metrics: DiskMetrics {
         let free = freeBytes
-        // Perhaps nobody has tried since.
+        // An old failure is still reported if space is still short, because no allocation may have
+        // been attempted since.
         let refusal = lastRefusal.flatMap { refusal in
             let isRecent = SystemClock.now().instant < refusal.time + .seconds(10)
             return isRecent || free < refusal.size ? refusal.reason : nil
@@ -227,7 +232,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
             syncs: syncs, syncTime: syncTime, refusal: refusal)
     }
 
-    /// That the file system has for processes such as this one.
+    /// Free bytes on the file system that are available to unprivileged processes.
     private var freeBytes: Int {
         var status = statvfs()
         guard statvfs(directory, &status) == 0 else { return 0 }
@@ -236,7 +241,7 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
 
     static func sync(_ descriptor: Int32, in directory: String) throws(StateError) {
         while fdatasync(descriptor) != 0 {
-            guard errno == EINTR else { throw StateError.system("sync a file of", directory) }
+            guard errno == EINTR else { throw StateError.system("sync a file in", directory) }
         }
     }
 
@@ -245,7 +250,8 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
         unlink(path(serial))
     }
 
-    /// The file takes no more records, and is to go. Nil when it is not open.
+    /// Stops tracking a file that is about to be deleted. Returns its descriptor, or nil if it is
+    /// not open.
     func release(_ serial: UInt64) -> Int32? {
         unsynced.remove(serial)
         sizes[serial] = nil
@@ -254,12 +260,14 @@ final class RecordFiles: SegmentKeeper, @unchecked Sendable {
     }
 }
 
-/// What an earlier start left behind.
+/// Crash recovery: loads the log and the checkpoint of the previous boot.
 extension RecordFiles {
+    /// Loads all log files and the checkpoint. Returns nil if there are no log files.
+    ///
     /// - Parameters:
-    ///   - memory: files with so many bytes, the latest ones, come into memory, and the others are
-    ///     read as they are needed; nil for all.
-    ///   - log: told how far it is when there is much to read.
+    ///   - memory: Budget in bytes for loading the newest files into memory. Older files are mapped
+    ///     and read on demand. Nil loads all files.
+    ///   - log: Receives errors and, during a long recovery, progress events.
     func read(
         memory: Int?, _ log: (LogEvent) -> Void
     ) throws(StateError) -> KeptRecords? {
@@ -281,7 +289,7 @@ extension RecordFiles {
             }
             for (serial, result) in zip(some, Self.read(files)) {
                 guard let file = try result.get() else {
-                    // It was made, and nothing was written to it.
+                    // The file was created but never written.
                     unlink(path(serial))
                     continue
                 }
@@ -295,7 +303,8 @@ extension RecordFiles {
                         [
                             "file": .text(KeptFile.name(serial)), "bytes": .count(file.missing),
                             "hint": .text(
-                                "the file was cut short; the other owners give back what was in it"),
+                                "the file is truncated; its records will be recovered"
+                                    + " from other replicas"),
                         ]))
             }
             let now = SystemClock.now().instant
@@ -303,8 +312,8 @@ extension RecordFiles {
                 said = now
                 log(
                     LogEvent(
-                        .info, "reading-records",
-                        ["files": .count(segments.count), "of": .count(serials.count)]))
+                        .info, "loading-wal",
+                        ["files": .count(segments.count), "total": .count(serials.count)]))
             }
         }
         let found = Set(segments.map(\.serial))
@@ -315,7 +324,8 @@ extension RecordFiles {
                     .error, "records-missing",
                     [
                         "files": .count(missing.count), "first": .text(KeptFile.name(first)),
-                        "hint": "the other owners give back what was in them",
+                        "hint": .text("files are missing; their records will be recovered from"
+                            + " other replicas"),
                     ]))
         }
         let isWhole = marks?.isWhole(now: Self.start) ?? false
@@ -323,7 +333,8 @@ extension RecordFiles {
             segments: segments, marks: marks, isWhole: isWhole && missing.isEmpty && !isCut)
     }
 
-    /// Without marks a node goes on with its records, and is filled by the others before it votes.
+    /// Reads the checkpoint, or returns nil if it is missing or invalid. The node then uses its
+    /// records anyway, but recovers from other replicas before it counts towards quorums.
     private func readMarks(_ log: (LogEvent) -> Void) throws(StateError) -> KeptMarks? {
         let path = "\(directory)/\(Self.marks)"
         guard let bytes = try DurableFile.read(path, atMost: Self.longestMarks),
@@ -331,10 +342,11 @@ extension RecordFiles {
         else {
             log(
                 LogEvent(
-                    .error, "marks-damaged",
+                    .error, "checkpoint-corrupt",
                     [
                         "file": .text(path),
-                        "hint": "if no other owner is there, some deleted keys may be back",
+                        "hint": .text("the checkpoint is missing or corrupt; deleted keys may"
+                            + " reappear if no other replica is available"),
                     ]))
             return nil
         }
@@ -343,14 +355,15 @@ extension RecordFiles {
 
     private static let readAtOnce = 16
 
-    /// Reads files on all cores: checking their records takes longer than the disk.
+    /// Loads files in parallel on all cores, because validating the records is slower than reading
+    /// them.
     private static func read(
         _ files: [(path: String, isCold: Bool)]
     ) -> [Result<RecordFile?, StateError>] {
         let none = Result<RecordFile?, StateError>.success(nil)
         var results = Array(repeating: none, count: files.count)
         results.withUnsafeMutableBufferPointer {
-            // Each file has its own place.
+            // Safe because each iteration writes only its own element.
             nonisolated(unsafe) let places = $0
             DispatchQueue.concurrentPerform(iterations: files.count) { index in
                 let (path, isCold) = files[index]
@@ -366,8 +379,8 @@ extension RecordFiles {
         let path = path(serial)
         guard file.owner == owner else {
             throw StateError(
-                description: "\(path) belongs to node \(file.owner), and this is \(owner); a data"
-                    + " directory belongs to one node")
+                description: "\(path) belongs to node \(file.owner), but this node is \(owner);"
+                    + " each node needs its own data directory")
         }
         guard file.records.serial == serial else { throw RecordFile.damagedHead(path) }
         sizes[serial] = KeptFile.headSize + file.records.segment.footprint
@@ -378,7 +391,7 @@ extension RecordFiles {
         return stat(path(serial), &status) == 0 ? Int(status.st_size) : 0
     }
 
-    /// Something that is another one after each start of the machine; empty when nobody tells.
+    /// The kernel's boot ID, which changes when the machine reboots. Empty if unavailable.
     static let start: [UInt8] = {
         let text = try? DurableFile.read("/proc/sys/kernel/random/boot_id", atMost: 64)
         return (text ?? []).filter { $0 > 0x20 }

@@ -4,11 +4,12 @@ import GrepvineDistCore
 import GrepvineScan
 import GrepvineTransport
 
-/// Runs a node's searches, one batch at a time, on snapshots that nobody changes. Exchanges values
-/// with the node's thread through two bounded queues.
+/// Worker thread that runs a node's grep searches, one batch at a time, on immutable snapshots. It
+/// communicates with the node's thread through two bounded queues.
 final class SearchThread: @unchecked Sendable {
-    // Sendable: `runs` and `lastYield` belong to the worker; the rest is shared through mailboxes
-    // and the lock.
+    // Sendable: only the worker uses `scheduler` and `lastYield`; other mutable state is shared
+    // through mailboxes or guarded by `lock`.
+    /// A request to start a search or to produce its next batch.
     private enum Command: Sendable {
         case open(SearchTask)
         case next(UInt64)
@@ -17,15 +18,15 @@ final class SearchThread: @unchecked Sendable {
     private let commands: Mailbox<Command>
     private let reports: Mailbox<SearchReport>
     private let lock = Lock()
-    /// Under `lock`.
+    /// Guarded by `lock`.
     private var cancelledIDs: Set<UInt64> = []
     private var isStopping = false
     private var runs = SearchRuns()
     private var worker: WorkerThread?
     private var lastYield = SystemClock.instant()
 
-    /// How long it runs before it lets others run. A scheduler that thinks that it is still this
-    /// thread's turn when the node's wakes up looks again with the next tick, milliseconds later.
+    /// How long the thread runs before it yields the CPU. Without yielding, the kernel may keep the
+    /// node's thread waiting until the next scheduler tick, milliseconds after it wakes.
     private static let turn = Duration.microseconds(50)
 
     init(reports: Mailbox<SearchReport>, capacity: Int) throws(SocketError) {
@@ -35,12 +36,12 @@ final class SearchThread: @unchecked Sendable {
 
     func start(name: String) { worker = WorkerThread("\(name)-search") { self.run() } }
 
-    /// False when the queue is full.
+    /// Queues a new search. Returns false if the queue is full.
     func open(_ task: SearchTask) -> Bool { commands.post(.open(task)) }
 
     func next(_ id: UInt64) -> Bool { commands.post(.next(id)) }
 
-    /// Takes effect even while the search runs.
+    /// Cancels a search, even in the middle of a batch.
     func cancel(_ id: UInt64) {
         lock.lock()
         cancelledIDs.insert(id)
@@ -57,8 +58,8 @@ final class SearchThread: @unchecked Sendable {
     }
 
     private func run() {
-        // A third of the weight of the node's own thread: reads go first, and yet searches go on.
-        // Whoever yields gives away what is left of a time slice, so it should not be much.
+        // A third of the node thread's scheduling weight gives requests priority without starving
+        // searches. The time slice is short because yielding forfeits the rest of it.
         grepvine_lower_thread_priority(5)
         grepvine_shorten_time_slice()
         guard let poller = try? Poller(capacity: 1),
@@ -68,7 +69,8 @@ final class SearchThread: @unchecked Sendable {
         while !mustStop {
             _ = try? poller.wait(timeout: runs.hasWork ? .zero : .seconds(1))
             commands.wakeup.clear()
-            // Before the commands are taken: what is cancelled was opened by one of them.
+            // Take the cancellations before the commands, so that each cancelled search has been
+            // opened by the time it is cancelled.
             let cancelled = takeCancelled()
             commands.drain(into: &batch)
             for command in batch { carryOut(command) }
@@ -86,7 +88,8 @@ final class SearchThread: @unchecked Sendable {
         }
     }
 
-    /// The time; asked for so often that it is where the thread lets others run.
+    /// Returns the current time. Searches call this frequently, so it is also where the thread
+    /// yields the CPU.
     private func clock() -> Instant {
         let now = SystemClock.instant()
         guard now - lastYield > Self.turn else { return now }

@@ -2,17 +2,17 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// Why a seed does not answer gossip: it is called over TCP, as a client would. Belongs on a thread
-/// of its own, because every call may take its whole patience.
+/// Diagnoses why seeds do not respond to gossip, by connecting to each over TCP as a client. Run it
+/// on its own thread, because each attempt can block until its timeout.
 struct SeedInquiry {
     let cluster: String
-    /// The node that asks.
+    /// The ID of the local node.
     let node: NodeID
 
-    /// More seeds are not looked at each time.
+    /// Maximum number of seeds checked in one run.
     static let most = 8
     private static let patience = Duration.seconds(2)
-    private static let stranger = "answers, but is no grepvine node"
+    private static let stranger = "accepts connections but is not a grepvine node"
 
     func findings(_ seeds: [Address]) -> [SeedFinding] {
         seeds.prefix(Self.most).map { SeedFinding(seed: $0, text: finding($0)) }
@@ -20,10 +20,10 @@ struct SeedInquiry {
 
     private func finding(_ seed: Address) -> String {
         do throws(SocketError) {
-            guard let address = try Resolver.resolve(seed).first else { return "name not known" }
+            guard let address = try Resolver.resolve(seed).first else { return "host name cannot be resolved" }
             return try call(address)
         } catch {
-            return error.operation == .resolve ? "name not known" : error.reason
+            return error.operation == .resolve ? "host name cannot be resolved" : error.reason
         }
     }
 
@@ -32,7 +32,7 @@ struct SeedInquiry {
         let poller = try Poller(capacity: 1)
         try poller.add(connection.descriptor, token: 0, interest: .write)
         if connection.isConnecting {
-            guard try poller.wait(timeout: Self.patience) > 0 else { return "does not answer" }
+            guard try poller.wait(timeout: Self.patience) > 0 else { return "connection timed out" }
             try connection.finishConnecting()
         }
         let hello = Hello(role: .client, cluster: "", name: "seed check")
@@ -45,10 +45,11 @@ struct SeedInquiry {
             guard case .read = connection.fill() else { return Self.stranger }
             if let text = judged(connection.input) { return text }
         }
-        return "takes connections and says nothing: another service, or a node that stands still"
+        return "accepts connections but does not reply: another service, or a paused node"
     }
 
-    /// Nil until a whole answer is there.
+    /// Returns the diagnosis for the seed's handshake reply, or nil if the reply is still
+    /// incomplete.
     private func judged(_ input: borrowing IOBuffer) -> String? {
         let bytes = UnsafeRawBufferPointer(input.readable)
         switch FrameDecoder(limit: 64 << 10).decode(bytes) {
@@ -60,8 +61,8 @@ struct SeedInquiry {
             else { return Self.stranger }
             if welcome.node == node { return "is this node itself" }
             return welcome.cluster == cluster
-                ? "answers over TCP and not over UDP: look at firewalls and gossip keys; where"
-                    + " large packets are lost, --gossip-packet-size 1200 helps"
+                ? "reachable over TCP but not over UDP: check firewalls and gossip"
+                    + " keys, or try --gossip-packet-size 1200 if large packets are dropped"
                 : "belongs to cluster \"\(welcome.cluster)\""
         }
     }

@@ -1,11 +1,11 @@
 import GrepvineStorage
 import GrepvineTransport
 
-/// Answers that wait for the disk, with `--fsync always`. While a long sync goes on, the node
-/// serves further requests, and the next sync is for all of them.
+/// Group commit for `--fsync always`. Replies are held until their records are synced. During a
+/// slow fsync the node continues to serve requests, and the next fsync covers all of them.
 extension Server {
-    /// How much of a session's output may leave now, as `Connection.outputEnd` counts. When there
-    /// is more, the session joins those that wait for the next sync.
+    /// Returns the offset (see `Connection.outputEnd`) up to which a session's output may be sent.
+    /// If more output exists, the session is queued for the next fsync.
     func clearedOutput(of session: Session) -> UInt64 {
         guard let files = records, files.policy == .always else { return .max }
         let end = session.connection.outputEnd
@@ -18,10 +18,10 @@ extension Server {
         return session.cleared
     }
 
-    /// Some answers have not left because of the disk.
+    /// Whether any replies are waiting for an fsync.
     var holdsAnswers: Bool { !waitingForDisk.isEmpty || !underSync.isEmpty }
 
-    /// Begins the next sync, unless one goes on.
+    /// Starts the next fsync, unless one is in progress.
     func syncAnswers() {
         guard let files = records, !waitingForDisk.isEmpty, underSync.isEmpty, keepRecords() else {
             return
@@ -31,8 +31,8 @@ extension Server {
             underSync.append((session, session.connection.outputEnd))
         }
         waitingForDisk.removeAll(keepingCapacity: true)
-        // Waking another thread takes as long as a quick disk. And that thread may be busy deleting
-        // files.
+        // Sync on this thread if the disk is fast, because waking the disk thread would take as
+        // long, or if the disk thread is busy, for example with deleting files.
         if files.hasUnsynced, !files.isQuick, !isDiskBusy {
             post(.sync(files.takeUnsynced()))
         } else if !files.hasUnsynced || syncNow(files) {
@@ -40,7 +40,7 @@ extension Server {
         }
     }
 
-    /// What was under way is on the disk, and the answers leave in this turn.
+    /// Releases the replies covered by the completed fsync. They are sent in this loop iteration.
     func sendSynced() {
         for (session, end) in underSync {
             session.cleared = end

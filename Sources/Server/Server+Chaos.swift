@@ -2,15 +2,15 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// Faults on purpose between this node and its peers. All of it is idle unless the node was started
-/// with `--enable-chaos`; clients never meet any.
+/// Fault injection on the traffic between this node and its peers. It is inactive without
+/// `--enable-chaos`, and is never applied to client connections.
 extension Server {
     static func edge(_ configuration: NodeConfiguration) -> FaultyEdge? {
         guard configuration.allowsChaos else { return nil }
         return FaultyEdge(seed: NodeID.random().low, largestFrame: FrameHeader.longestFrame)
     }
 
-    /// What a client wants of it.
+    /// Executes a client's request to show, set or remove faults.
     func carryOut(_ request: ChaosRequest) -> Response {
         do throws(Failure) {
             try change(request)
@@ -36,7 +36,7 @@ extension Server {
         }
     }
 
-    /// No name stands for all peers, and so does no id.
+    /// Looks up a peer by name. A nil name means all peers and yields nil.
     private func peer(named name: String?) throws(Failure) -> NodeID? {
         guard let name else { return nil }
         if let peer = node.context.peers.all.first(where: { $0.name == name }) { return peer.id }
@@ -68,14 +68,15 @@ extension Server {
                     "peer": .text(name ?? "all"), "direction": .of(directions),
                     "drop": .of(faults.drop), "duplicate": .of(faults.duplicate),
                     "delay": .duration(faults.delay), "jitter": .duration(faults.jitter),
-                    "cut": .flag(faults.isCut), "lasting": lasting.map { .duration($0) } ?? "",
+                    "cut": .flag(faults.isCut), "duration": lasting.map { .duration($0) } ?? "",
                 ]))
     }
 }
 
-/// The time that passes.
+/// Timers of fault injection.
 extension Server {
-    /// Lets on what was held back long enough, before anything else of this turn may overtake it.
+    /// Expires fault rules and delivers the traffic whose delay has elapsed. Runs first in a loop
+    /// iteration, so that newer traffic cannot overtake it.
     func letOn() {
         guard edge != nil else { return }
         for way in edge?.injector.expire(now.instant) ?? [] {
@@ -91,7 +92,7 @@ extension Server {
         node.context.metrics.chaos = edge?.counts
     }
 
-    /// What belongs to a connection that is gone went with it.
+    /// Delivers one delayed item. A frame is dropped if its connection has been closed.
     private func letOn(_ item: HeldTraffic.Item) {
         switch item.way {
         case .datagram(let address): datagrams.send(item.bytes, to: address)
@@ -110,9 +111,10 @@ extension Server {
     }
 }
 
-/// What travels.
+/// Applies the fault rules to datagrams and frames.
 extension Server {
-    /// How often this datagram goes on at once.
+    /// Returns how many copies of a datagram to deliver now: 0 if it is dropped or delayed, more
+    /// than 1 if it is duplicated.
     func screen(
         datagram: [UInt8], _ address: Address, _ direction: FaultInjector.Direction,
         on way: HeldTraffic.Way
@@ -123,14 +125,16 @@ extension Server {
         return edge?.screen(datagram: datagram, peer, direction, on: way, now: now.instant) ?? 1
     }
 
-    /// Peers may be known by a name, datagrams come from numbers.
+    /// Returns the peer with this address. A peer may be configured by host name while datagrams
+    /// carry IP addresses, so resolved addresses are compared too.
     private func peer(at address: Address) -> NodeID? {
         node.context.peers.all.first {
             $0.address == address || gossipAddresses[$0.address]?.address == address
         }?.id
     }
 
-    /// False when nothing is wrong on the way to the peer.
+    /// Drains the outbox through the fault rules. Returns false, leaving the outbox unchanged, if
+    /// no outgoing fault applies to the peer.
     func screen(outbox: Outbox, of peer: NodeID, on session: Session) -> Bool {
         guard edge?.injector.screens(peer, .outgoing, now.instant) == true else { return false }
         outbox.drain { frames in
@@ -141,7 +145,8 @@ extension Server {
         return true
     }
 
-    /// False when nothing is wrong on the way from the peer.
+    /// Passes the session's input through the fault rules. Returns false, leaving the input
+    /// unchanged, if no incoming fault applies to the peer.
     func screenInput(of session: Session) -> Bool {
         guard edge != nil, let peer = session.peer,
             edge?.injector.screens(peer, .incoming, now.instant) == true
@@ -156,7 +161,8 @@ extension Server {
         return true
     }
 
-    /// Connections cannot be made to, nor taken from, a peer that is cut off in any direction.
+    /// Returns whether an injected partition separates this node from the peer in either direction.
+    /// Connections to and from such a peer are rejected.
     func isCut(_ peer: NodeID?) -> Bool {
         guard let peer, let edge else { return false }
         return edge.injector.isCut(peer)

@@ -10,28 +10,29 @@ import GrepvineTransport
     import Glibc
 #endif
 
-/// Who gets in when `maximumConnections` clients are there.
+/// Enforces `maxConnections` and the file descriptor limit.
 extension Server {
-    /// Places beyond the limit, for each face. Whoever comes when all are taken gets the place of
-    /// the one that was let in first, so that no number of idle connections shuts out a health
-    /// check, a tool, or a peer that has not said yet that it is one.
+    /// Number of connections accepted above the client limit, per front end. When all slots are
+    /// used, a new connection replaces the oldest, so idle connections cannot lock out a health
+    /// check, a tool, or a peer that has not completed its handshake.
     private static let sparePlaces = 64
 
-    /// Descriptors for peers, files and spare places.
+    /// File descriptors reserved for peers, files and overflow connections.
     private static let otherDescriptors = 512
 
-    /// Connections that others made, that are not known to be peers' and have no spare place.
+    /// Number of inbound connections, excluding identified peers and overflow connections.
     var clientCount: Int {
         sessions.count - links.count - peerSessions - spare.values.reduce(0) { $0 + $1.count }
     }
 
-    /// A Redis client is only told that there is no room; the other faces serve.
+    /// Puts a connection above the client limit into an overflow slot. A Redis client gets an error
+    /// and is disconnected; RPC and HTTP clients are served.
     func takeSparePlace(_ session: Session) {
         node.context.warn(
             "clients-at-limit",
             [
                 "limit": .count(clientLimit), "address": .text("\(session.connection.peer)"),
-                "hint": "raise --max-connections, or look for clients that do not close",
+                "hint": "raise --max-connections, or check for clients that leak connections",
             ])
         if session.face == .resp {
             node.context.metrics.connectionsRefused += 1
@@ -54,8 +55,8 @@ extension Server {
         spare[session.face]?.removeAll { $0 == session.id }
     }
 
-    /// Every connection takes a descriptor of the process, and shells and containers often begin
-    /// with a thousand. What the system allows is taken; what it does not is said.
+    /// Raises the open file limit, which often defaults to 1024, as far as the system allows. If
+    /// that is too low for `maxConnections`, lowers the client limit and logs a warning.
     func claimDescriptors() {
         let limit = Int(grepvine_raise_descriptor_limit())
         clientLimit = configuration.maximumConnections
@@ -63,15 +64,16 @@ extension Server {
         clientLimit = max(limit - Self.otherDescriptors, limit / 2)
         note(
             LogEvent(
-                .warning, "few-descriptors",
+                .warning, "fd-limit-low",
                 [
                     "limit": .count(limit), "clients": .count(clientLimit),
                     "max-connections": .count(configuration.maximumConnections),
-                    "hint": "raise the hard limit of open files (ulimit -Hn, LimitNOFILE=)",
+                    "hint": "raise the hard limit on open files (ulimit -Hn, LimitNOFILE=)",
                 ]))
     }
 
-    /// What Redis clients and operators want to know of the process.
+    /// Updates the process statistics reported by INFO and the metrics endpoint, and releases the
+    /// pages of cold values if the process exceeds its memory limit.
     func noteProcess() {
         var facts = ProcessFacts()
         facts.id = getpid()
@@ -87,7 +89,7 @@ extension Server {
         facts.receivedPerSecond = facts.bytesReceived &- before.bytesReceived
         facts.sentPerSecond = facts.bytesSent &- before.bytesSent
         var usage = rusage()
-        // 0 is RUSAGE_SELF, which is no number in every C library.
+        // 0 is RUSAGE_SELF, which some C libraries declare as an enum instead of an integer.
         getrusage(0, &usage)
         facts.mostMemory = usage.ru_maxrss << 10
         facts.systemSeconds = usage.ru_stime.seconds

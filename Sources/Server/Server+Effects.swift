@@ -4,9 +4,10 @@ import GrepvineFrontends
 import GrepvineScan
 import GrepvineTransport
 
-/// Carries out what the node wants.
+/// Executes the effects that the node's state machine returns.
 extension Server {
-    /// Effects first, in order; then frames, datagrams and answers, in one system call each.
+    /// Executes all pending effects in order, then sends the resulting frames, replies and
+    /// datagrams in batched system calls.
     func settle() {
         repeat {
             hasResumed = false
@@ -18,7 +19,8 @@ extension Server {
         datagrams.flush()
     }
 
-    /// Sessions that are touched meanwhile stay for the next round.
+    /// Flushes the dirty sessions. A session that is marked dirty during the flush is left for the
+    /// next pass.
     private func flushTouched() {
         let count = touched.count
         for index in 0..<count { flush(touched[index]) }
@@ -111,7 +113,8 @@ extension Server {
         }
     }
 
-    /// Disconnects the matching clients once they have their replies. The asker is answered first.
+    /// Implements CLIENT KILL: replies to the requester, then closes the matching clients once
+    /// their pending replies are sent.
     private func disconnect(_ filter: ClientFilter, for id: RequestID) {
         guard let asker = sessions[id.session] else { return }
         let clients = found(filter)
@@ -123,7 +126,7 @@ extension Server {
         }
     }
 
-    /// Names are looked up away from the loop, because that may take seconds.
+    /// Resolves a seed's host name on a separate thread, because a DNS lookup can take seconds.
     private func resolveSeed(_ name: Address) {
         let commands = commands
         _ = WorkerThread("resolve") {
@@ -135,7 +138,7 @@ extension Server {
     private func inquire(_ seeds: [Address]) {
         let commands = commands
         let inquiry = SeedInquiry(cluster: configuration.node.cluster, node: node.id)
-        _ = WorkerThread.detach("inquire") {
+        _ = WorkerThread.detach("seed-check") {
             _ = commands.post(.inquired(inquiry.findings(seeds)))
         }
     }
@@ -151,7 +154,7 @@ extension Server {
             records?.owner = remembered.id
             countStateWrites()
         } catch {
-            note(LogEvent(.error, "state-not-written", ["reason": .text("\(error)")]))
+            note(LogEvent(.error, "state-write-failed", ["reason": .text("\(error)")]))
         }
     }
 
@@ -160,12 +163,13 @@ extension Server {
         node.context.metrics.stateSyncs = state?.syncs ?? 0
     }
 
-    /// With so many bytes before it, a peer is sent nothing more. The node sees what waits in an
-    /// outbox, and takes on less.
+    /// Bytes of unsent output at which a peer connection takes no more frames. Further frames stay
+    /// in the peer's outbox, where they make the node apply backpressure.
     private static let mostBeforePeer = 1 << 20
 
-    /// Frames for peers go to their links. Without a link they wait only for one that is being made
-    /// to a peer that has called; of all others the node was told.
+    /// Moves frames from each peer's outbox to its connection. Without a connection the frames are
+    /// discarded, because the node knows that the link is down, unless the peer has connected to
+    /// this node and the reverse connection is still being established.
     private func sendFrames() {
         for place in node.context.peers.all.indices {
             let outbox = node.context.peers.all[place].outbox

@@ -2,17 +2,19 @@ public import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// A node as a part of a program.
+/// API for embedding a node in an application.
 extension Server {
-    /// Runs the node until the task is cancelled or `stop()` is called, and then until it has said
-    /// goodbye: requests under way end, and the other nodes hear that it leaves. Call it once.
+    /// Runs the node until the task is cancelled or `stop()` is called, then shuts down gracefully:
+    /// requests in flight get up to 2 seconds to finish, and peers are notified that the node is
+    /// leaving. Call this method only once.
     ///
-    /// It works on a thread of its own and keeps none of the concurrency pool's.
+    /// The node runs on its own thread and does not block the Swift concurrency thread pool.
     ///
-    /// - Throws: the reason when the node ended by itself.
+    /// - Throws: `badRequest` if the server has already been run, or `unavailable` if its thread
+    ///   cannot be created or the node stops because of a fatal error.
     public func run() async throws(GrepvineFailure) {
         guard lifecycle.begin() else {
-            throw Failure(.badRequest, "the node runs or ran before; make a new one")
+            throw Failure(.badRequest, "the server has already been run; create a new one")
         }
         let isStarted = await withTaskCancellationHandler {
             await withCheckedContinuation { waiter in
@@ -25,20 +27,20 @@ extension Server {
         } onCancel: {
             stop()
         }
-        guard isStarted else { throw Failure(.unavailable, "no room for the node's thread") }
+        guard isStarted else { throw Failure(.unavailable, "cannot create the node's thread") }
         if let failure { throw Failure(.unavailable, failure) }
     }
 
-    /// Whether the node belongs to a cluster and holds what it owns: before that it answers no
-    /// reads at QUORUM. From any thread.
+    /// Whether the node has joined a cluster, has recovered its partitions and can serve QUORUM
+    /// reads. Safe to read from any thread.
     public var isReady: Bool { lifecycle.isReady }
 
-    /// Returns as soon as the node is ready.
+    /// Waits until `isReady` is true.
     ///
-    /// - Throws: `cancelled` when the task is cancelled before, `notReady` when the node ends.
+    /// - Throws: `cancelled` if the task is cancelled first, or `notReady` if the node stops first.
     public func whenReady() async throws(GrepvineFailure) {
         while !isReady {
-            if lifecycle.isOver { throw Failure(.notReady, "the node ended before it was ready") }
+            if lifecycle.isOver { throw Failure(.notReady, "the node stopped before it was ready") }
             do {
                 try await Task.sleep(for: .milliseconds(10))
             } catch {
@@ -48,13 +50,17 @@ extension Server {
     }
 }
 
-/// Runs a node for as long as `body` runs. It is ready when `body` begins.
+/// Starts a node, waits until it is ready, runs `body`, and then stops the node.
 ///
 ///     try await withServer(configuration) { server in
 ///         try await withClient(GrepvineClientConfiguration(seeds: [server.address])) {
 ///             …
 ///         }
 ///     }
+///
+/// - Returns: The result of `body`.
+/// - Throws: The node's error if it cannot start or stops because of a fatal error; otherwise any
+///   error thrown by `body`.
 @discardableResult
 public func withServer<Value>(
     _ configuration: GrepvineServerConfiguration, _ body: (GrepvineServer) async throws -> Value
@@ -69,18 +75,20 @@ public func withServer<Value>(
         return value
     } catch {
         server.stop()
-        // Why it ended says more than that it did.
+        // If the node failed, its error is more informative and takes precedence.
         try await running.value
         throw error
     }
 }
 
 extension ServerConfiguration {
-    /// With the name and the host's label that the command line gives a node without any.
+    /// This configuration with an empty node name and host label replaced by the defaults that the
+    /// command line uses.
     var named: Self {
         var named = self
         if node.name.isEmpty {
-            // On a port that the system will choose there may be several.
+            // With port 0, several nodes on one host would get the same name, so use a random
+            // suffix.
             let port = port == 0 ? NodeID.random().short : "\(port)"
             named.node.name = HostName.withPort(port, of: HostName.own)
             named.isNamedByHost = self.port != 0
@@ -90,13 +98,13 @@ extension ServerConfiguration {
     }
 }
 
-/// How far a node is, for other threads to see.
+/// A server's started, ready and stopped flags, readable from any thread.
 final class Lifecycle: Sendable {
     private let hasBegun = Atomic(false)
     private let ready = Atomic(false)
     private let over = Atomic(false)
 
-    /// True for the first caller only.
+    /// Marks the server as started. Returns true only for the first call.
     func begin() -> Bool {
         !hasBegun.exchange(true, ordering: .acquiringAndReleasing)
     }

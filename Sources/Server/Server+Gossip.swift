@@ -4,7 +4,7 @@ import GrepvineEngine
 import GrepvineGossip
 import GrepvineTransport
 
-/// Datagrams between the socket and the node, with their seals.
+/// Passes gossip datagrams between the UDP socket and the node, encrypting and decrypting them.
 extension Server {
     func takeDatagrams() {
         for _ in 0..<8 {
@@ -28,7 +28,7 @@ extension Server {
     func sendDatagram(_ bytes: [UInt8], to address: Address) {
         var bytes = bytes
         if GossipEnvelope.format(of: bytes[...]) == .sealed {
-            guard let vault else { preconditionFailure("something to seal and no key") }
+            guard let vault else { preconditionFailure("cannot encrypt a datagram without a gossip key") }
             bytes = vault.seal(bytes)
         }
         if let known = gossipAddresses[address] ?? SocketAddress(address) {
@@ -55,7 +55,7 @@ extension Server {
         do throws(StateError) {
             try keyringFile.write(vault.content)
         } catch {
-            note(LogEvent(.error, "keyring-not-written", ["reason": .text("\(error)")]))
+            note(LogEvent(.error, "keyring-write-failed", ["reason": .text("\(error)")]))
         }
     }
 
@@ -84,7 +84,8 @@ extension Server {
                 ]))
     }
 
-    /// The keys on disk, which outlive those of the configuration; nil without encryption.
+    /// Loads the gossip keys. A keyring on disk takes precedence over the configured keys. Returns
+    /// nil if encryption is off.
     static func vault(
         _ configuration: ServerConfiguration, _ file: KeyringFile?
     ) throws(StateError) -> (vault: KeyVault, isFromFile: Bool)? {
@@ -104,22 +105,23 @@ extension Server {
         KeyVault(cluster: configuration.node.cluster, content, nonce: randomNonce())
     }
 
-    /// The keys of the configuration are version 0: any change that was ever made is newer.
+    /// Builds a keyring from the configured keys. Its version is 0, so any keyring change made in
+    /// the cluster supersedes it.
     private static func configured(_ keys: [SecretKey]) throws(StateError) -> KeyringContent {
         guard let first = keys.first,
             let ring = Keyring(number: 0, keys: keys.map(\.id), primary: first.id),
             let content = KeyringContent(ring, keys)
         else {
             throw StateError(
-                description: "gossip encryption needs one to \(Keyring.capacity) different keys"
-                    + " and there are \(keys.count)")
+                description: "gossip encryption requires 1 to \(Keyring.capacity) distinct keys,"
+                    + " but \(keys.count) were given")
         }
         return content
     }
 
     private static func randomNonce() -> UInt128 {
         var bytes = [UInt8](repeating: 0, count: 16)
-        precondition(RAND_bytes(&bytes, 16) == 1, "no randomness from the system")
+        precondition(RAND_bytes(&bytes, 16) == 1, "the system's random number generator failed")
         return bytes.reduce(0) { $0 << 8 | UInt128($1) }
     }
 }

@@ -3,17 +3,19 @@ import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
 
-/// Keeping records on the disk.
+/// Writes the write-ahead log (WAL) and schedules fsyncs and checkpoints.
 extension Server {
-    /// How long acknowledged writes may wait for the disk with the policy `batch`.
+    /// Interval between fsyncs with the `batch` policy.
     private static let syncInterval = Duration.milliseconds(10)
-    /// A disk that takes longer is slow: with `batch` so much more may be lost.
+    /// An fsync that takes longer than this is logged as slow. With the `batch` policy it widens
+    /// the window of writes that a power failure can lose.
     private static let longSync = Duration.seconds(1)
-    /// How long freed segments wait for marks, so that many go together.
+    /// Interval between routine checkpoints, so that one checkpoint lets many freed segments be
+    /// deleted.
     private static let marksInterval = Duration.seconds(2)
 
-    /// Before anything leaves: what was appended is written. When it cannot be, the node ends, and
-    /// nobody hears of what was to be acknowledged.
+    /// Writes appended records to the WAL. Must be called before any output is sent. On failure it
+    /// returns false and stops the node, so that the unwritten records are never acknowledged.
     func keepRecords() -> Bool {
         guard let files = records else { return true }
         guard !hasDiskFailed else { return false }
@@ -22,10 +24,11 @@ extension Server {
             nextRefusalNote = now.instant + .seconds(60)
             note(
                 LogEvent(
-                    .error, "disk-refuses",
+                    .error, "disk-full",
                     [
                         "reason": .text(refusal.reason),
-                        "hint": "writes are refused until there is room; reads go on",
+                        "hint": .text("writes are rejected until disk space is freed; reads are"
+                            + " still served"),
                     ]))
         }
         guard node.hasUnkept else { return true }
@@ -38,7 +41,7 @@ extension Server {
         }
     }
 
-    /// Waits for the disk on the node's own thread.
+    /// Syncs the WAL on the node's thread. Returns false and stops the node on failure.
     func syncNow(_ files: RecordFiles) -> Bool {
         do throws(StateError) {
             try files.sync()
@@ -49,7 +52,8 @@ extension Server {
         }
     }
 
-    /// Nothing is written before the marks say that this start may lose something.
+    /// Writes the startup checkpoint before any request is served. It clears the clean-shutdown
+    /// flag, so that a crash of this boot is detected.
     func openRecords() throws(StateError) {
         guard let files = records else { return }
         nextMarks = now.instant + Self.marksInterval
@@ -70,15 +74,16 @@ extension Server {
                 .error, "disk-failed",
                 [
                     "reason": .text(error.description),
-                    "hint": "this node ends, so that it acknowledges nothing that it could lose",
+                    "hint": .text("the node is stopping, so that it does not acknowledge writes"
+                        + " that it could lose"),
                 ]))
         hasDiskFailed = true
         failure = error.description
         stopDeadline = now.instant
     }
 
-    /// When something is to be done about the disk, unless something else happens before. While the
-    /// disk is busy, its report comes first.
+    /// The time of the next fsync or checkpoint. There is none while the disk thread is busy,
+    /// because its report wakes the loop.
     var nextDiskWork: Instant {
         guard let files = records, !isDiskBusy else { return .distantFuture }
         if node.needsMarks { return now.instant }
@@ -121,8 +126,8 @@ extension Server {
 
     private func keepMarks(_ files: RecordFiles) {
         nextMarks = now.instant + Self.marksInterval
-        // They may only speak of what is in the files. Answers that wait for the disk are not to
-        // wait for the marks as well.
+        // A checkpoint may refer only to records that are already in the WAL. With the `always`
+        // policy, sync first so that held replies do not also wait for the checkpoint.
         guard keepRecords(), files.policy != .always || syncNow(files) else { return }
         let (marks, gone) = takeMarks(files, isClosed: false)
         let synced = files.takeUnsynced()
@@ -134,7 +139,7 @@ extension Server {
 
     private func takeMarks(
         _ files: RecordFiles, isClosed: Bool
-    ) -> (marks: KeptMarks, freed: [UInt64]) {
+    ) -> (checkpoint: KeptMarks, freed: [UInt64]) {
         var (marks, freed) = node.takeMarks()
         marks.machineStart = RecordFiles.start
         marks.wasSynced = files.policy == .always
@@ -142,7 +147,7 @@ extension Server {
         return (marks, freed)
     }
 
-    /// The node has ended in order: everything is on the disk, whatever the policy.
+    /// Syncs the WAL and writes the shutdown checkpoint, regardless of the fsync policy.
     func closeRecords() {
         guard let files = records else { return }
         do throws(StateError) {

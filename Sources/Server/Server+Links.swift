@@ -3,31 +3,32 @@ import GrepvineEngine
 import GrepvineFrontends
 import GrepvineTransport
 
-/// The connections that this node makes to its peers, one each, made again for as long as the
-/// node wants the peer.
+/// State of the outbound connection to one peer. The server reconnects for as long as the node
+/// lists the peer.
 struct Link {
     var address: Address
-    /// The session that carries it; nil while there is none.
+    /// ID of the connection's session; nil while disconnected.
     var session: UInt64?
     var isResolving = false
-    /// The last connection stood, and then nothing came through: it may be that the network on the
-    /// way drops large packets.
+    /// Set when the last connection timed out with unacknowledged data. The network may be dropping
+    /// large packets, so the next connection uses a small TCP segment size.
     var isNarrow = false
     var failures = 0
-    /// The last attempt, and when to begin another one, or to give up the one under way.
+    /// When the last connection attempt started. `deadline` is when to start the next attempt, or
+    /// to abort the one in progress.
     var tried = Instant.start
     var nextTry: Instant
 
-    /// A connection that is not made by then will not be soon: the kernel would ask again ever more
-    /// rarely, while the peer may be back any moment.
+    /// Timeout for establishing the TCP connection. Retrying finds a restarted peer sooner than the
+    /// kernel's exponential SYN backoff would.
     static let connecting = Duration.seconds(1)
-    /// How long to wait for the peer's welcome, which takes its turn among other work.
+    /// Timeout for the peer's handshake reply, which may be queued behind other work.
     static let greeting = Duration.seconds(3)
-    /// Longest time for which a peer may not confirm what it is sent.
+    /// How long sent data may stay unacknowledged before the connection fails (TCP_USER_TIMEOUT).
     static let silence = Duration.seconds(4)
 
-    /// 50 ms after the last attempt, doubling to 1 s: a restarted peer is met soon, a dead one
-    /// costs little.
+    /// Schedules a reconnect with exponential backoff from 50 ms to 1 s, so that a restarted peer
+    /// is found quickly and a dead one costs little.
     mutating func failed(now: Instant) {
         session = nil
         failures += 1
@@ -37,7 +38,7 @@ struct Link {
 }
 
 extension Server {
-    /// The node says which peers it wants.
+    /// Opens and closes outbound connections to match the node's list of peers.
     func want(_ peers: [Peer]) {
         let ids = Set(peers.map(\.id))
         for id in links.keys.sorted() where !ids.contains(id) {
@@ -52,7 +53,8 @@ extension Server {
         connectLinks()
     }
 
-    /// A peer was heard: it is called at once, unless a call to it is quite young.
+    /// Reconnects immediately to a peer that was just heard from, unless it is connected or an
+    /// attempt started less than 200 ms ago.
     func dial(_ id: NodeID) {
         guard let link = links[id], !link.isResolving else { return }
         if let session = link.session.flatMap({ sessions[$0] }) {
@@ -65,7 +67,7 @@ extension Server {
         connectLinks()
     }
 
-    /// Starts connections that are due, and gives up those that should stand by now.
+    /// Aborts the connection attempts that have timed out and starts those that are due.
     func connectLinks() {
         for (_, link) in links.sorted(by: { $0.key < $1.key }) where link.nextTry <= now.instant {
             if let session = link.session.flatMap({ sessions[$0] }) { end(session) }
@@ -83,7 +85,7 @@ extension Server {
             links.values.filter { !$0.isResolving }.map(\.nextTry).min() ?? .distantFuture
     }
 
-    /// Names are looked up away from the loop, because that may take seconds.
+    /// Resolves a peer's host name on a separate thread, because a DNS lookup can take seconds.
     private func resolve(_ id: NodeID, _ address: Address) {
         links[id]?.isResolving = true
         let commands = commands
@@ -125,7 +127,8 @@ extension Server {
         node.handle(.linkDown(id), at: now)
     }
 
-    /// The connection stands, or it does not.
+    /// Completes a non-blocking connect: sends the handshake on success and closes the session on
+    /// failure.
     func connected(_ session: Session) {
         do throws(SocketError) {
             try session.connection.finishConnecting()
@@ -137,14 +140,14 @@ extension Server {
         touch(session)
     }
 
-    /// The peer has answered the greeting.
+    /// Resets the backoff and the timeout once the peer has accepted the handshake.
     func greeted(_ link: LinkSession) {
         guard link.state == .up else { return }
         links[link.peer]?.failures = 0
         links[link.peer]?.nextTry = .distantFuture
     }
 
-    /// A link broke or was refused.
+    /// Schedules a reconnect after an outbound connection broke or was rejected.
     func linkEnded(_ link: LinkSession, wasSilent: Bool) {
         links[link.peer]?.isNarrow = wasSilent
         linkFailed(link.peer)

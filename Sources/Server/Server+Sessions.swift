@@ -4,7 +4,7 @@ import GrepvineFrontends
 import GrepvineStorage
 import GrepvineTransport
 
-/// Connections that others made: accepting, reading, writing, and getting rid of slow ones.
+/// Connection handling: accepts, reads, writes, and disconnects slow clients.
 extension Server {
     func accept(_ listener: Listener, _ make: (Connection) -> Session) {
         for _ in 0..<256 {
@@ -21,8 +21,8 @@ extension Server {
         }
     }
 
-    /// A connection that waits. When the process has no descriptors left, nothing is accepted for a
-    /// second: what waits keeps waiting in the system's queue.
+    /// Accepts one pending connection. If the process is out of file descriptors, accepting pauses
+    /// for one second and connections wait in the listen backlog.
     private func next(of listener: Listener) -> Accepted? {
         do throws(SocketError) {
             return try listener.accept()
@@ -107,7 +107,8 @@ extension Server {
         touch(session)
     }
 
-    /// Edges tell of news only, so whatever this read left behind is asked for once more.
+    /// Re-arms the socket if this read may have left data or an end of file unread, because
+    /// edge-triggered epoll would not report it again.
     private func askAgain(
         _ session: Session, after outcome: Connection.Filled, of readiness: Readiness
     ) {
@@ -119,9 +120,9 @@ extension Server {
             session.connection.descriptor, token: session.id, interest: session.interest)
     }
 
-    /// Executes what Redis clients have sent. The memory for all of them is fetched first, so that
-    /// its latency is paid once a turn and not once a command; and what is answered leaves at once,
-    /// so that its client goes on while the next command is executed.
+    /// Executes the commands read from Redis clients in this loop iteration. All their keys are
+    /// prefetched first, so that cache misses overlap. Replies are sent immediately where possible,
+    /// so that one client can proceed while the next one's commands execute.
     func executeFilled() {
         guard !filled.isEmpty else { return }
         if prefetches.count > 1 {
@@ -131,9 +132,10 @@ extension Server {
         for session in filled {
             session.receive(node: &node)
             watchProgress(session)
-            // Nothing to send or to adjust until other owners have answered.
+            // There is nothing to send or re-arm until the other replicas have replied.
             if session.connection.output.isEmpty, session.isWaiting, !session.isPaused { continue }
-            // What all of them write goes to the disk together.
+            // With persistence, flushing is deferred so that the writes of all sessions reach the
+            // WAL together.
             if node.context.isSettled, !session.isTouched, records == nil {
                 flush(session)
             } else {
@@ -143,7 +145,7 @@ extension Server {
         filled.removeAll(keepingCapacity: true)
     }
 
-    /// The caller has said who it is.
+    /// Handles a completed handshake, which identifies the remote end as a peer or a client.
     private func greeted(_ session: Session) {
         if let peer = session.peer {
             guard !isCut(peer) else { return end(session) }
@@ -155,7 +157,7 @@ extension Server {
         }
     }
 
-    /// Notes since when an unfinished command waits for its rest.
+    /// Records when a partially received command started waiting, for the client timeout.
     func watchProgress(_ session: Session) {
         if session.connection.input.isEmpty || session.isWaiting || session.isPaused {
             session.unfinished = nil
@@ -164,14 +166,15 @@ extension Server {
         }
     }
 
-    /// The session's output or interest may have changed: look at it before this turn ends.
+    /// Schedules the session to be flushed in this loop iteration, because its output or poll
+    /// interest may have changed.
     func touch(_ session: Session) {
         guard !session.isTouched else { return }
         session.isTouched = true
         touched.append(session)
     }
 
-    /// Sends what a session has and adjusts what is watched for.
+    /// Sends a session's pending output and updates its poll interest.
     func flush(_ session: Session) {
         session.isTouched = false
         guard session.connection.isEstablished else { return }
@@ -185,7 +188,7 @@ extension Server {
         switch outcome {
         case .done:
             session.stalled = nil
-            // What was held back for the peer goes next.
+            // The output buffer has drained, so the frames held in the peer's outbox can follow.
             if let link = session.link, node.context.peers.isHeld(link.peer) {
                 touch(session)
             }
@@ -219,8 +222,9 @@ extension Server {
         try? poller.modify(session.connection.descriptor, token: session.id, interest: interest)
     }
 
-    /// A client that does not read yet may send on, within bounds: else both would wait for each
-    /// other (docs/decisions/0024).
+    /// Returns whether to keep reading from a client that is not reading its replies, up to the
+    /// read-ahead limits. Otherwise a client that sends its entire pipeline first would deadlock
+    /// (decision 0024).
     private func mayReadAhead(of session: Session) -> Bool {
         let bytes = session.isUnread ? session.connection.input.count : 0
         readAhead += bytes - session.readAhead
@@ -231,7 +235,7 @@ extension Server {
     private static let mostReadAhead = 64 << 20
     private static let mostReadAheadOfAll = 256 << 20
 
-    /// The connection is over: whatever it had open is closed with it.
+    /// Closes the connection and notifies the node, which releases the session's state.
     func end(_ session: Session) {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         latest = nil
@@ -255,13 +259,13 @@ extension Server {
         node.context.metrics.connectionsCutOff += 1
         note(
             LogEvent(
-                .warning, "connection-cut-off",
+                .warning, "slow-connection-closed",
                 ["address": .text(session.connection.peer.description), "reason": .text(reason)]))
         end(session)
     }
 
-    /// Once a second: connections that neither finish a command nor take their answers are cut off,
-    /// links are made again, and idle memory goes back.
+    /// Runs once a second: updates metrics, resumes accepting, closes connections that are too slow
+    /// to send a command or read their replies, and shrinks idle buffers.
     func sweep() {
         nextSweep = now.instant + .seconds(1)
         noteProcess()
@@ -275,9 +279,9 @@ extension Server {
             guard let session = sessions[id] else { continue }
             if session.unfinished == nil { watchProgress(session) }
             if isTooSlow(&session.unfinished, session.connection.bytesReceived) {
-                cutOff(session, "too-slow")
+                cutOff(session, "request-timeout")
             } else if isTooSlow(&session.stalled, session.progress) {
-                cutOff(session, "does-not-read")
+                cutOff(session, "reply-timeout")
             } else if let hungUp = session.hungUp, now.instant - hungUp > Self.longestFarewell {
                 end(session)
             } else if session.connection.input.isEmpty, session.connection.output.isEmpty {
@@ -286,10 +290,12 @@ extension Server {
         }
     }
 
-    /// What is large may take longer while it keeps coming, or going, at this rate.
+    /// Minimum transfer rate at which a large request or reply may take longer than the client
+    /// timeout.
     private static let slowestBytesPerSecond: Int64 = 1024
 
-    /// Looks at one stretch of patience after the other.
+    /// Returns whether a transfer stayed below the minimum rate for one client timeout. Each
+    /// elapsed timeout starts a new measurement window.
     private func isTooSlow(_ stretch: inout (since: Instant, bytes: UInt64)?, _ bytes: UInt64)
         -> Bool
     {

@@ -2,9 +2,9 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Sessions that cannot do all that their clients want at once: they take turns.
+/// Round-robin scheduling of sessions whose input cannot be processed in one loop iteration.
 extension Server {
-    /// Something is left to do that need not wait for news.
+    /// Whether a session can make progress without waiting for I/O.
     var hasWork: Bool { !goingOn.isEmpty || !starved.isEmpty && node.hasRoom }
 
     func lineUp(_ session: Session, in line: inout [Session]) {
@@ -13,8 +13,9 @@ extension Server {
         line.append(session)
     }
 
-    /// Resumes the sessions that used up their share of the last turn, and as many waiting ones as
-    /// the node has room for. A session that needs more goes to the end of the line.
+    /// Resumes the sessions that used up their share of the last iteration, and as many throttled
+    /// sessions as the node has capacity for. A session that is throttled again goes to the back of
+    /// the queue.
     func takeTurns() {
         let ready = goingOn
         goingOn = []
@@ -37,21 +38,22 @@ extension Server {
         starved.removeFirst(served)
     }
 
-    /// Commands that were left in the input because too much was open are taken up again, once a
-    /// turn: whoever sends many and reads fast leaves time for others.
+    /// Resumes the commands that backpressure left in a session's input. This happens at most once
+    /// per loop iteration, so that one fast client cannot starve the others.
     func resume(_ session: Session) {
         guard session.hasMore, session.resumed != turns else { return }
         session.resumed = turns
-        // It may have left frames for peers.
+        // The commands may queue frames for peers, which need another pass of `drainEffects`.
         hasResumed = true
         session.receive(node: &node)
         watchProgress(session)
     }
 }
 
-/// Values on the disk.
+/// Asynchronous reads of cold values.
 extension Server {
-    /// Another thread reads them, and the session goes on when they are there.
+    /// Asks the cold read thread to page in the values, and resumes the session when they are in
+    /// memory.
     func read(_ values: [ColdValue], for session: Session) {
         node.context.metrics.coldReads += UInt64(values.count)
         let job = ValueThread.Job(session: session.id, values: values)
@@ -70,13 +72,14 @@ extension Server {
     }
 }
 
-/// Ending a connection so that its last answer arrives.
+/// Lingering close, which ensures that a client receives its last reply.
 extension Server {
-    /// How long a client may go on sending after it was told the end.
+    /// How long to wait for a client to close its end after the server has shut down sending.
     static let longestFarewell = Duration.seconds(2)
 
-    /// The last answer has left. Closing while the client still sends would take it away again, so
-    /// the client closes first, or is given up soon.
+    /// Shuts down sending after the last reply, and waits up to `lingerTimeout` for the client to
+    /// close. Closing while the client is still sending would cause a TCP reset, which can discard
+    /// that reply.
     func hangUp(_ session: Session) {
         guard session.hungUp == nil else { return }
         guard session.link == nil, stopDeadline == nil else { return end(session) }
@@ -84,7 +87,7 @@ extension Server {
         session.connection.input.removeAll()
         session.connection.finishSending()
         session.interest = [.read, .edges]
-        // What came earlier is reported once more.
+        // Re-arming makes epoll report data that has already arrived.
         try? poller.modify(
             session.connection.descriptor, token: session.id, interest: session.interest)
     }

@@ -1,9 +1,10 @@
 import GrepvineDistCore
 import GrepvineEngine
 
-/// What an operator should know before it matters.
+/// Startup warnings about likely configuration mistakes.
 extension Server {
-    /// About how the cluster knows and reaches this node. One that is alone has no such worries.
+    /// Warns if the node's name differs from its persisted one. For a node with seeds, also warns
+    /// about a name derived from the host name and about an unreachable address.
     func warnOfIdentity(isRemembered: Bool) {
         let known = node.context.topology?.members.first { $0.id == node.id }?.name
         if let known, known != configuration.node.name {
@@ -11,10 +12,11 @@ extension Server {
                 LogEvent(
                     .warning, "name-changed",
                     [
-                        "name": .text(configuration.node.name), "known": .text(known),
+                        "name": .text(configuration.node.name), "persisted-name": .text(known),
                         "hint": .text(
-                            "the data directory is that of the member \(known), so this node is"
-                                + " that one; if it is not, end it and name another directory"),
+                            "the data directory belongs to member \(known), so this node"
+                                + " runs as that member; if that is wrong, stop it and use"
+                                + " another directory"),
                     ]))
         }
         guard !configuration.node.seeds.isEmpty else { return }
@@ -25,27 +27,27 @@ extension Server {
                     [
                         "name": .text(configuration.node.name),
                         "hint": .text(
-                            "the cluster knows this node by its name; give it one with --name that"
-                                + " stays when it is started anew under another host name"),
+                            "the cluster identifies this node by its name; set --name so"
+                                + " that the name survives a change of host name"),
                     ]))
         }
         let elsewhere = configuration.node.seeds.filter { !$0.isLoopback }
         if address.isLoopback, let seed = elsewhere.first {
             note(
                 LogEvent(
-                    .warning, "out-of-reach",
+                    .warning, "address-unreachable",
                     [
                         "address": .of(address), "seed": .of(seed),
                         "hint": .text(
-                            "nobody on another machine can reach this address; say with --listen"
-                                + " which one of this machine others are to use"),
+                            "other machines cannot reach a loopback address; set --listen"
+                                + " to an address that they can reach"),
                     ]))
         }
     }
 }
 
 extension Address {
-    /// Reached from its own machine only.
+    /// Whether the address is reachable only from the local machine.
     fileprivate var isLoopback: Bool {
         host == "localhost" || host == "::1" || host.hasPrefix("127.")
     }

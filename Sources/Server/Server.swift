@@ -13,63 +13,79 @@ public import GrepvineTransport
     import Glibc
 #endif
 
-/// What a process adds to a node's own configuration.
+/// Settings of an embedded server: the node's configuration plus listening ports, persistence and
+/// connection limits.
 public struct GrepvineServerConfiguration: Sendable {
+    /// The node's settings, such as its name, cluster, seeds and memory limit.
     public var node = NodeConfiguration()
-    /// The host to listen on; the node's address is what peers are told.
+    /// The host or IP address to listen on. The default is `127.0.0.1`.
     public var listenHost = "127.0.0.1"
-    /// RPC on TCP and gossip on UDP, same number; 0 lets the system choose.
+    /// The port for RPC (TCP) and gossip (UDP). The default is 7946; 0 selects a free port.
     public var port: UInt16 = 7946
-    /// nil for no Redis face, 0 lets the system choose.
+    /// The port for Redis clients. The default is 7379; 0 selects a free port, and nil disables the
+    /// endpoint.
     public var respPort: UInt16? = 7379
+    /// The HTTP port. The default is 8379; 0 selects a free port, and nil disables the endpoint.
     public var httpPort: UInt16? = 8379
-    /// The host that peers and clients are told; nil is the listening host.
+    /// The host that peers and clients use to reach this node. The default, nil, uses `listenHost`.
     public var advertisedHost: String?
-    /// Where the node keeps what it must remember; nil for nowhere.
+    /// The directory for the node's identity, write-ahead log and checkpoint. With the default,
+    /// nil, the node keeps everything in memory.
     public var dataDirectory: String?
+    /// When the write-ahead log is synced to disk. The default is `batch`.
     public var fsync = NodeSyncPolicy.batch
-    /// Gossip keys of a node that does not remember any: up to three, the first one seals.
+    /// The initial gossip encryption keys: at most three, of which the first is used to encrypt.
+    /// They are ignored if the data directory already contains a keyring.
     public var gossipKeys: [GrepvineSecretKey] = []
-    /// Nil requires it when there are keys, given or remembered.
+    /// The gossip encryption mode. The default, nil, requires encryption if any keys are configured
+    /// or persisted, and otherwise turns it off.
     public var gossipEncryption: NodeGossipEncryption?
-    /// Clients at once; peers come on top, so that clients cannot part a cluster.
+    /// The maximum number of client connections over all ports. The default is 10,000. Peer
+    /// connections do not count, so clients cannot partition the cluster.
     public var maximumConnections = 10_000
-    /// A client that stops in the midst of a command, or does not take its answers, is cut off
-    /// after this. One that asks for nothing may stay.
+    /// How long a client may take to finish sending a command or to read its replies before it is
+    /// disconnected. The default is 30 seconds. Idle connections and transfers of at least 1 KiB/s
+    /// do not time out.
     public var patience = Duration.seconds(30)
-    /// The node's name is the host's, because nobody gave it one.
+    /// Whether the node's name was derived from the host name because none was configured.
     package var isNamedByHost = false
 
-    /// How much memory a node may take that leaves other values to its disk; nil for one that does
-    /// not.
+    /// The memory limit in bytes of a node that spills values to disk; nil if the node does not
+    /// spill.
     var coldLimit: Int? {
         dataDirectory == nil || node.limits.eviction != .noeviction ? nil : node.limits.memory
     }
 
+    /// Creates a configuration with the default settings.
     public init() {}
 }
 
-/// A node in this process: one thread that owns the node and everything it talks through.
+/// A Grepvine node embedded in this process. A single event loop thread owns the node and its
+/// sockets.
 ///
 /// ```swift
 /// let server = try GrepvineServer(GrepvineServerConfiguration())
 /// try await server.run()  // until the task is cancelled
 /// ```
 ///
-/// or, for as long as a closure runs, `withServer(configuration) { server in … }`.
+/// To run a node for the duration of a closure, use `withServer(_:_:)`.
 public final class GrepvineServer: @unchecked Sendable {
-    // Sendable: `run` owns all mutable state on its thread; other threads reach it only through
-    // `stop`, which goes through a mailbox, and the addresses, which never change.
+    // Sendable: only the event loop thread touches mutable state. Other threads use `stop`, which
+    // posts to a mailbox, the atomic `lifecycle` flags and immutable properties.
 
-    /// The most that a value may be on this version's wire, in bytes.
+    /// The maximum size of a value that the wire protocol supports, in bytes (16 MiB).
     public static let largestValue = 16 << 20
 
+    /// The effective configuration, including the node's default name and bound addresses.
     public let configuration: GrepvineServerConfiguration
-    /// Where it really listens.
+    /// The advertised host and the bound RPC and gossip port. Clients can use it as a seed.
     public let address: GrepvineAddress
+    /// The bound port for Redis clients, or 0 if that endpoint is disabled.
     public let respPort: UInt16
+    /// The bound HTTP port, or 0 if that endpoint is disabled.
     public let httpPort: UInt16
 
+    /// A message from another thread to the event loop.
     enum Command: Sendable {
         case stop
         case resolved(NodeID, Address, SocketAddress?)
@@ -77,7 +93,8 @@ public final class GrepvineServer: @unchecked Sendable {
         case inquired([SeedFinding])
     }
 
-    // Passed down for a whole turn; the thread of `run` is its only user.
+    // Exclusivity checks are off because only the event loop thread uses the node, which is passed
+    // `inout` throughout an iteration.
     @exclusivity(unchecked) var node: Node
     @exclusivity(unchecked) var poller: Poller
     var log: LogWriter
@@ -94,80 +111,94 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
     let keyringFile: KeyringFile?
-    /// Copies of the node's records, and who waits for the disk; nil for a node in memory.
+    /// The write-ahead log. It and the disk thread are nil without a data directory.
     let records: RecordFiles?
     let disk: DiskThread?
     let diskReports: Mailbox<DiskThread.Report>?
-    /// Sessions whose values were read from the disk.
+    /// IDs of the sessions whose cold values have been read from disk.
     let valuesThere: Mailbox<UInt64>
     let valueThread: ValueThread?
-    /// The disk thread has something to do, and will report.
+    /// Whether the disk thread has a job whose report is still outstanding.
     @exclusivity(unchecked) var isDiskBusy = false
-    /// Writing or syncing has failed: nothing leaves any more.
+    /// Whether a disk write or fsync has failed. No further output is sent after that.
     @exclusivity(unchecked) var hasDiskFailed = false
-    /// Bytes that clients have sent while their answers were not read.
+    /// Total bytes of input buffered from clients that are not reading their replies.
     @exclusivity(unchecked) var readAhead = 0
-    /// Sessions with answers that no sync is under way for.
+    /// Sessions whose replies wait for an fsync that has not started yet.
     @exclusivity(unchecked) var waitingForDisk: [Session] = []
-    /// How much of each session's output may leave after the sync under way.
+    /// Sessions covered by the fsync in progress, each with the output offset that it may send
+    /// afterwards.
     @exclusivity(unchecked) var underSync: [(session: Session, end: UInt64)] = []
     @exclusivity(unchecked) var nextSync = Instant.start
     @exclusivity(unchecked) var nextMarks = Instant.start
-    /// When the log may say again that the disk takes no more.
+    /// The earliest time at which `disk-full` may be logged again.
     var nextRefusalNote = Instant.start
     @exclusivity(unchecked) var sessions: [UInt64: Session] = [:]
-    /// Who was answered last: the next answer is often for the same.
+    /// The session that received the last reply, cached because consecutive replies often go to the
+    /// same session.
     @exclusivity(unchecked) var latest: Session?
-    /// Taken from the node, to be handed to the sessions.
+    /// Fast path replies taken from the node for delivery to their sessions.
     @exclusivity(unchecked) var replies = PlainReplies()
     @exclusivity(unchecked) var links: [NodeID: Link] = [:]
-    /// Nil unless the node may be told to disturb its traffic with peers.
+    /// Injects faults into peer traffic; nil without `--enable-chaos`.
     @exclusivity(unchecked) var edge: FaultyEdge?
     var gossipAddresses: [Address: SocketAddress] = [:]
     @exclusivity(unchecked) var touched: [Session] = []
-    /// Some session went on with its input while what was to be sent was sent.
+    /// Whether a session processed more input while output was being flushed.
     @exclusivity(unchecked) var hasResumed = false
-    /// Rounds of the loop so far.
+    /// Number of event loop iterations so far.
     @exclusivity(unchecked) var turns: UInt64 = 0
-    /// Sessions with more to do than fits one turn.
+    /// Sessions with remaining work, to be resumed in the next iteration.
     @exclusivity(unchecked) var goingOn: [Session] = []
-    /// Sessions whose next command waits for room in the node, first come, first served.
+    /// FIFO queue of sessions whose next command waits for the node to have capacity.
     @exclusivity(unchecked) var starved: [Session] = []
-    /// Redis connections that were read in this turn, and the keys that they will touch.
+    /// Redis sessions that received input in this iteration. `prefetches` lists the keys that their
+    /// commands access.
     @exclusivity(unchecked) var filled: [Session] = []
     @exclusivity(unchecked) var prefetches: [RecordStore.Prefetch] = []
     var lastSession: UInt64 = 1 << 16
-    /// What Redis clients ask.
+    /// Records Redis clients' commands for MONITOR and SLOWLOG.
     let commandLog = CommandLog()
-    /// Clients at once; fewer than configured when the process may not have the descriptors.
+    /// The effective client limit: `maxConnections`, or less if the file descriptor limit is too
+    /// low.
     var clientLimit = 0
-    /// Sessions beyond that limit, in the order in which they came.
+    /// IDs of the sessions accepted above the client limit, per front end, oldest first.
     var spare: [Session.Face: [UInt64]] = [:]
-    /// Requests up to the latest sweep.
+    /// The request counter at the last metrics update, for computing requests per second.
     var requestsBefore: UInt64 = 0
-    /// Bytes of connections that are over.
+    /// Total bytes received and sent on connections that have been closed.
     var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
-    /// Sessions of other nodes among `sessions`.
+    /// Number of inbound sessions that belong to peers.
     var peerSessions = 0
     @exclusivity(unchecked) var nextSweep = Instant.start
-    /// Listeners are not watched until then: there were no descriptors left.
+    /// When to resume accepting connections after running out of file descriptors.
     var acceptsAgain: Instant?
     @exclusivity(unchecked) var nextLinkTry = Instant.distantFuture
-    /// When to end at the latest, once the end has been asked for.
+    /// The deadline for graceful shutdown; nil until shutdown begins.
     @exclusivity(unchecked) var stopDeadline: Instant?
     @exclusivity(unchecked) var now: Moment
-    /// Why the loop ended, when nobody had asked it to.
+    /// The fatal error that stopped the event loop, if any.
     package internal(set) var failure: String?
     let lifecycle = Lifecycle()
 
-    /// Binds everything and makes the node; nothing is sent before `run`. Logs to standard error.
+    /// Binds the ports, loads the data directory and creates the node, which logs to standard
+    /// error. Nothing is sent until `run()` is called.
+    ///
+    /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
+    ///   keys are invalid, or the node or cluster name exceeds 64 bytes.
     public convenience init(_ configuration: GrepvineServerConfiguration) throws {
         let configuration = configuration.named
         try self.init(configuration, log: LogWriter(node: configuration.node.name))
     }
 
-    /// Binds everything and makes the node, passing every log event to `log`. That closure blocks
-    /// the node's own thread: hand the event on, and do nothing slow.
+    /// Binds the ports, loads the data directory and creates the node, which passes its log events
+    /// to a closure. Nothing is sent until `run()` is called.
+    ///
+    /// - Parameters:
+    ///   - configuration: The server's settings.
+    ///   - log: Receives the events of all levels. It runs on the node's thread and must not block.
+    /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
+    ///   keys are invalid, or the node or cluster name exceeds 64 bytes.
     public convenience init(
         _ configuration: GrepvineServerConfiguration,
         log: @escaping @Sendable (NodeLogEvent) -> Void
@@ -177,11 +208,13 @@ public final class GrepvineServer: @unchecked Sendable {
             configuration, log: LogWriter(node: configuration.node.name, handler: log))
     }
 
-    /// Binds everything and makes the node; nothing is sent before `run`.
+    /// Binds the ports, loads the data directory and creates the node. Nothing is sent until the
+    /// event loop runs.
     package init(_ configuration: ServerConfiguration, log: LogWriter) throws {
         for name in [configuration.node.name, configuration.node.cluster]
         where name.utf8.count > GossipLimit.memberName {
-            throw Failure(.badRequest, "the name \(name) is longer than 64 bytes")
+            throw Failure(.badRequest, "the name \(name) is \(name.utf8.count) bytes, the limit is"
+                + " \(GossipLimit.memberName)")
         }
         now = SystemClock.now()
         poller = try Poller(capacity: 512)
@@ -235,7 +268,8 @@ public final class GrepvineServer: @unchecked Sendable {
             try DiskThread(directory: $0.directory, reports: reports!)
         }
         var progress = log
-        // The rest of the limit is for the keys of all the others.
+        // A node that spills loads log files into a quarter of its memory limit. The rest is for
+        // the keys of cold values.
         let memory = coldLimit.map { $0 / 4 } ?? configuration.node.limits.memory
         let kept = try records?.read(memory: memory) {
             progress.write($0, at: SystemClock.now().wall)
@@ -251,8 +285,9 @@ public final class GrepvineServer: @unchecked Sendable {
         warnOfIdentity(isRemembered: remembered.topology != nil)
     }
 
-    /// Who the node was, or who it becomes; its boot epoch is above all earlier ones. Only a member
-    /// has an identity to keep: before, the names say who it is.
+    /// Loads or creates the node's identity, with a boot epoch above all previous ones. The
+    /// persisted ID is used only if the node has joined a cluster; otherwise the ID is derived from
+    /// the cluster and node names.
     private static func remembered(
         _ file: StateFile?, _ configuration: NodeConfiguration, now: Moment
     ) throws(StateError) -> PersistentState {
@@ -260,9 +295,9 @@ public final class GrepvineServer: @unchecked Sendable {
         let kept = try file?.read()
         if let file, let cluster = kept?.topology?.cluster, cluster != configuration.cluster {
             throw StateError(
-                description: "\(file.directory) belongs to the cluster '\(cluster)', and this node"
-                    + " was started for '\(configuration.cluster)': start it with --cluster"
-                    + " \(cluster), or with another directory")
+                description: "\(file.directory) belongs to the cluster '\(cluster)', not"
+                    + " '\(configuration.cluster)'; start with --cluster \(cluster) or with"
+                    + " another directory")
         }
         var state =
             kept?.topology == nil
@@ -285,7 +320,8 @@ public final class GrepvineServer: @unchecked Sendable {
         }
     }
 
-    /// What the poller's tokens below the sessions mean.
+    /// Poller tokens of the server's own descriptors. Session IDs, which are also tokens, start
+    /// above them.
     enum Token {
         static let wakeup: UInt64 = 0
         static let gossip: UInt64 = 1
@@ -294,22 +330,22 @@ public final class GrepvineServer: @unchecked Sendable {
         static let http: UInt64 = 4
     }
 
-    /// Asks the loop to end; from any thread or signal-safe context of a thread.
+    /// Requests a graceful shutdown and returns immediately. Safe to call from any thread.
     public func stop() { _ = commands.post(.stop) }
 
-    /// Runs the loop on a thread of its own.
+    /// Runs the event loop on a new thread.
     package func start() -> WorkerThread {
         WorkerThread(configuration.node.name) { self.loop() }
     }
 
-    /// The loop, on the thread of whoever calls. Returns after `stop`.
+    /// Runs the event loop on the calling thread until the node stops.
     package func loop() {
         search.start(name: configuration.node.name)
         indexThread.start(name: configuration.node.name)
         pageThread.start(name: configuration.node.name)
         disk?.start(name: configuration.node.name)
         valueThread?.start(name: configuration.node.name)
-        // After them, who would inherit it.
+        // Called after starting the workers, which would otherwise inherit the short time slice.
         grepvine_shorten_time_slice()
         note(
             LogEvent(
@@ -324,8 +360,8 @@ public final class GrepvineServer: @unchecked Sendable {
         close()
     }
 
-    /// No more connections are taken and gossip hears that the node goes; requests under way may
-    /// finish.
+    /// Stops accepting connections and announces by gossip that the node is leaving. Requests in
+    /// flight get two seconds to finish.
     private func beginStopping() {
         guard stopDeadline == nil else { return }
         stopDeadline = now.instant + .seconds(2)
@@ -339,7 +375,8 @@ public final class GrepvineServer: @unchecked Sendable {
         return stopDeadline <= now.instant || !node.isAnswering && !holdsAnswers
     }
 
-    /// One round: wait, take what came, let time pass, send what follows.
+    /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
+    /// output.
     private func turn() {
         let own = min(
             min(nextSweep, nextLinkTry), min(nextDiskWork, stopDeadline ?? .distantFuture))

@@ -4,51 +4,53 @@ import GrepvineFrontends
 import GrepvineStorage
 import GrepvineTransport
 
-/// One connection of the server's loop with the front end that understands its bytes.
+/// One connection of the event loop: its socket, its protocol handler and its scheduling state.
 final class Session {
-    // The server's thread is the only user, and checks of exclusive access would cost some percent.
-    /// Which front end the connection has: exactly one of the four below is there.
+    // Only the event loop thread uses a session, and exclusivity checks would cost a few percent.
+    /// The protocol handler. Exactly one of these four properties is non-nil.
     @exclusivity(unchecked) private var resp: RedisConnection?
     @exclusivity(unchecked) private var rpc: RPCSession?
     @exclusivity(unchecked) private var http: HTTPSession?
     @exclusivity(unchecked) private(set) var link: LinkSession?
 
-    /// What the connection speaks; a link to a peer is `rpc`.
+    /// The protocol of a connection. Outbound connections to peers count as `rpc`.
     enum Face: Hashable { case resp, rpc, http }
 
     let id: UInt64
     let connection: Connection
-    /// What the poller watches for.
+    /// The events for which the socket is registered with the poller.
     @exclusivity(unchecked) var interest: Interest = [.read, .edges]
-    /// In the list of sessions whose output or interest must be looked at this turn.
+    /// Whether the session is queued to be flushed in this loop iteration.
     @exclusivity(unchecked) var isTouched = false
-    /// The caller is another node, and does not count as a client.
+    /// Whether the remote end is a peer node, which does not count towards the client limit.
     @exclusivity(unchecked) var isPeer = false
-    /// The connection was accepted although the client limit had been reached.
+    /// Whether the connection was accepted above the client limit.
     var isSpare = false
-    /// Send what is left and close.
+    /// Whether to close the connection once its remaining output is sent.
     @exclusivity(unchecked) var isEnding = false
-    /// The node stops: a client gets the answers that it is owed, and nothing more is begun for it.
+    /// Set during shutdown: the client receives its outstanding replies, but no new request is
+    /// started.
     @exclusivity(unchecked) var beginsNothing = false
-    /// The front end stopped before it had looked at all of the input.
+    /// Whether the protocol handler has stopped consuming input because of backpressure.
     @exclusivity(unchecked) private(set) var isPaused = false
-    /// The peer sent its last byte.
+    /// Whether the remote end has shut down its sending side.
     @exclusivity(unchecked) var isHalfClosed = false
-    /// Since when the peer knows that no more answers come; what it still sends is dropped.
+    /// When the server shut down its sending side. Input received after that is discarded.
     @exclusivity(unchecked) var hungUp: Instant?
-    /// The latest turn of the loop in which it went on with what had been left in its input.
+    /// The last loop iteration in which the session resumed processing its buffered input.
     @exclusivity(unchecked) var resumed: UInt64 = 0
-    /// In the line of those that go on in the next turn, or of those that wait for room.
+    /// Whether the session is in the server's runnable or throttled queue.
     @exclusivity(unchecked) var isInLine = false
-    /// Since when bytes of an unfinished command wait, and how many had come by then.
+    /// When an incomplete command started waiting for more input, and the total bytes received by
+    /// then.
     @exclusivity(unchecked) var unfinished: (since: Instant, bytes: UInt64)?
-    /// How much of its output may leave while answers wait for the disk, as `outputEnd` counts.
+    /// The offset (see `Connection.outputEnd`) up to which output no longer waits for an fsync.
     @exclusivity(unchecked) var cleared: UInt64 = 0
-    /// In the line of those whose answers wait for the next sync.
+    /// Whether the session is queued for the next fsync.
     @exclusivity(unchecked) var waitsForDisk = false
-    /// Bytes that the client has sent while its answers were not read, as the server counts them.
+    /// This session's share of the server's `readAhead` total, in bytes.
     @exclusivity(unchecked) var readAhead = 0
-    /// Since when output waits for the peer, and the `progress` by then.
+    /// When output became blocked on the socket, and the value of `progress` at that time.
     @exclusivity(unchecked) var stalled: (since: Instant, bytes: UInt64)?
 
     init(_ connection: Connection, resp: RedisConnection) {
@@ -67,13 +69,14 @@ final class Session {
         (self.id, self.connection, self.link) = (id, connection, link)
     }
 
-    /// Lets the Redis face look ahead at what has come; false when there is nothing to gain.
+    /// Parses a Redis client's input ahead of execution and collects the keys to prefetch. Returns
+    /// false if the input should be processed immediately instead.
     func prepare(node: borrowing Node, into prefetches: inout [RecordStore.Prefetch]) -> Bool {
         resp?.prepare(
             connection.input, node: node, output: connection.output, into: &prefetches) ?? false
     }
 
-    /// Hands what has come to the front end.
+    /// Passes the buffered input to the protocol handler.
     func receive(node: inout Node) {
         if beginsNothing, !isPeer, link == nil, http == nil, resp?.isHalfWay != true { return }
         if resp != nil {
@@ -94,10 +97,11 @@ final class Session {
 
     var face: Face { resp != nil ? .resp : http != nil ? .http : .rpc }
 
-    /// The node had no room for what the client wants next.
+    /// Whether the client's next request waits for the node to have capacity.
     var isStarved: Bool { resp?.isStarved ?? rpc?.isStarved ?? false }
 
-    /// Values that its next commands need and that the disk must give first; once.
+    /// Returns the cold values that must be read from disk before the next commands can run. Each
+    /// set is returned only once.
     func takeAwaitedValues() -> [ColdValue]? {
         if let resp { return resp.wait.take() }
         return rpc?.wait.take()
@@ -108,13 +112,13 @@ final class Session {
         rpc?.wait.end()
     }
 
-    /// Hands over frames that went another way than through the connection's input.
+    /// Processes frames that come from fault injection instead of the connection's input buffer.
     func receive(frames: inout IOBuffer, node: inout Node) {
         rpc?.receive(&frames, node: &node, output: &connection.output, waits: false)
         isEnding = isEnding || rpc?.state == .over
     }
 
-    /// The answer to a request that could not be answered at once.
+    /// Delivers the response to a request that completed asynchronously.
     func deliver(_ response: Response, _ number: UInt64, node: inout Node) {
         if resp != nil {
             resp!.deliver(response, number, node: &node, output: &connection.output)
@@ -127,7 +131,8 @@ final class Session {
         }
     }
 
-    /// Delivers replies to a Redis client's GETs and SETs that could not be answered at once.
+    /// Delivers the replies to a Redis client's fast path GETs and SETs that completed
+    /// asynchronously.
     func deliver(_ run: Range<Int>, of replies: borrowing PlainReplies, node: inout Node) {
         guard let resp else { return }
         for index in run {
@@ -155,61 +160,65 @@ final class Session {
         resp?.deliver(text, number, node: &node, output: &connection.output)
     }
 
-    /// What CLIENT LIST says about it; nil for other faces.
+    /// Returns this connection's CLIENT LIST line, or nil if it is not a Redis connection.
     func summary(_ subscriptions: Subscriptions, now: Instant) -> String? {
         resp?.summary(subscriptions, now: now)
     }
 
-    /// Whether the front end takes more input now.
+    /// Whether the protocol handler can accept more input now.
     var wantsInput: Bool {
         if isEnding || connection.output.count >= RedisConnection.pauseOutput { return false }
         return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
     }
 
-    /// Whether to read: also while a client is sent a stream or waits for long, so that it is
-    /// noticed when it goes.
+    /// Whether to read from the socket. Reading continues during a streaming response or a blocking
+    /// command, so that a disconnect is detected.
     var wantsBytes: Bool {
         if wantsInput || hungUp != nil { return true }
         let isLong = http?.isStreaming ?? resp?.isPatient ?? false
         return isLong && connection.input.count < Self.mostBesideStream
     }
 
-    /// The client takes its answers more slowly than it asks. It may be one that sends a whole
-    /// pipeline before it reads anything, as many libraries do.
+    /// Whether a Redis client's unread replies have reached the pause threshold. Many client
+    /// libraries send an entire pipeline before they read any reply.
     var isUnread: Bool {
         resp != nil && !isEnding && connection.output.count >= RedisConnection.pauseOutput
     }
 
-    /// Bytes that moved since the connection was there, for who asks whether it is alive.
+    /// Bytes transferred on the connection so far, used to detect a stalled client. Received bytes
+    /// count only for Redis clients.
     var progress: UInt64 { connection.bytesSent &+ (resp == nil ? 0 : connection.bytesReceived) }
 
-    /// Bytes of further requests that are read while a stream is sent.
+    /// Maximum bytes of further requests to buffer during a streaming response or a blocking
+    /// command.
     private static let mostBesideStream = 64 << 10
 
-    /// The front end stopped and can go on.
+    /// Whether the protocol handler was paused and can now continue.
     var hasMore: Bool { isPaused && wantsInput }
 
-    /// The other node that the caller says it is.
+    /// The node ID that the remote peer gave in its handshake; nil for clients and outbound
+    /// connections.
     var peer: NodeID? {
         if case .peer(let id)? = rpc?.state { return id }
         return nil
     }
 
-    /// Requests over the Redis protocol or RPC have no answer yet. Says nothing of HTTP.
+    /// Whether Redis or RPC requests are in flight. HTTP requests are not considered.
     var isWaiting: Bool { !(resp?.isIdle ?? true) || (rpc?.open ?? 0) > 0 }
 
-    /// The peer sent its last byte and gets the answers that are owed all the same. Redis clients
-    /// do that; our own client is gone then, and a grep is too much to do for nobody.
+    /// Whether outstanding replies are still sent after the client has half-closed, as Redis
+    /// clients expect. For RPC, HTTP, greps and blocking commands, a half-close is treated as a
+    /// disconnect.
     var outlastsInput: Bool {
         resp.map { !$0.isIdle && !$0.waitsForGrep && !$0.isPatient } ?? false
     }
 
-    /// Gives back memory that a busy moment took.
+    /// Releases the buffer memory that a burst of traffic allocated.
     func shrink() {
         connection.shrink(keeping: 64 << 10)
         resp?.shrink()
     }
 
-    /// What a greeting must come within.
+    /// Whether the RPC handshake is still incomplete.
     var isGreeting: Bool { rpc?.state == .greeting || link?.state == .greeting }
 }

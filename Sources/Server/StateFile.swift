@@ -9,24 +9,30 @@ import GrepvineTransport
     import Glibc
 #endif
 
-/// How hard a node works to have its files on the disk.
+/// When a node with a data directory syncs its write-ahead log to disk, like `appendfsync` in
+/// Redis.
+///
+/// With every policy, records are written to the log before they are acknowledged, so they survive
+/// a crash of the process.
 public enum NodeSyncPolicy: String, Sendable, CaseIterable {
-    /// Before anything that depends on it is sent.
+    /// Syncs records before acknowledging them. Acknowledged writes survive a power failure.
     case always
-    /// As `always` for the state of the node, which changes rarely.
+    /// Syncs the log every 10 ms, so a power failure can lose the most recent writes. Changes to
+    /// the node's identity and topology are synced immediately.
     case batch
-    /// Left to the system.
+    /// Leaves writing back to the operating system. The log is synced only at checkpoints and at
+    /// shutdown.
     case off
 }
 
-/// A problem with the data directory that a person must solve.
+/// An error in a data or backup directory that the operator must resolve.
 package struct StateError: Error, CustomStringConvertible, Sendable {
     package let description: String
 }
 
-/// What a node remembers of itself, in one small file of its data directory: written under a
-/// temporary name, renamed, and the directory synced. Locked, so that no two processes are one
-/// node.
+/// The `state` file of a data directory, which stores the node's ID, boot epoch and topology and is
+/// replaced atomically. This object also locks the directory, so that two processes cannot run as
+/// the same node.
 final class StateFile {
     let directory: String
     private let fsync: FsyncPolicy
@@ -46,17 +52,17 @@ final class StateFile {
         lock = open("\(directory)/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard lock >= 0 else { throw StateError.system("open", "\(directory)/lock") }
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
-            // All properties are set, so `deinit` runs and closes the lock.
+            // All properties are initialised, so `deinit` runs and closes the lock file.
             throw StateError(
-                description: "\(directory) is in use by another process; a data directory belongs"
-                    + " to one node")
+                description: "\(directory) is in use by another process; each node needs its own"
+                    + " data directory")
         }
     }
 
     deinit { close(lock) }
 
-    /// Nil when the directory is new. A file that is there but not whole is an error: guessing
-    /// could give two nodes one identity.
+    /// Reads the state, or returns nil if the file does not exist. A corrupt file is an error,
+    /// because guessing could give two nodes the same identity.
     func read() throws(StateError) -> PersistentState? {
         let path = "\(directory)/state"
         guard let bytes = try DurableFile.read(path, atMost: Self.longest) else { return nil }
@@ -70,7 +76,8 @@ final class StateFile {
         writes += 1
     }
 
-    /// Magic, SHA-256 of the rest, id, boot epoch, and the topology as the wire has it.
+    /// Encodes the file: magic bytes, SHA-256 of the body, node ID, boot epoch, and the topology in
+    /// its wire format.
     static func encode(_ state: PersistentState) -> [UInt8] {
         var body = ByteWriter(capacity: 8192)
         body.write(state.id.high)
@@ -101,7 +108,7 @@ final class StateFile {
     }
 }
 
-/// The hash behind node ids and the state file.
+/// SHA-256 from OpenSSL, used to derive node IDs and to checksum the state and keyring files.
 enum SHA256 {
     static func digest(_ bytes: [UInt8]) -> [UInt8] {
         var digest = [UInt8](repeating: 0, count: 32)
@@ -112,17 +119,18 @@ enum SHA256 {
 }
 
 extension NodeID {
-    /// The id of a node that remembers none: the same after every start (S1).
+    /// Derives an ID from the cluster and node names, so that a node without persisted state has
+    /// the same ID after every restart (S1).
     static func derived(cluster: String, name: String) -> NodeID {
         let digest = SHA256.digest(Array(cluster.utf8) + [0] + Array(name.utf8))
         return NodeID(high: word(digest, 0), low: word(digest, 8))
     }
 
-    /// 128 bits of chance.
+    /// Returns a random 128-bit ID.
     static func random() -> NodeID {
         var bytes = [UInt8](repeating: 0, count: 16)
         let code = RAND_bytes(&bytes, 16)
-        precondition(code == 1, "no randomness from the system")
+        precondition(code == 1, "the system's random number generator failed")
         return NodeID(high: word(bytes, 0), low: word(bytes, 8))
     }
 

@@ -1,11 +1,12 @@
 import GrepvineStorage
 import GrepvineTransport
 
-/// Reads values from the disk for the node's thread, which goes on with other clients meanwhile.
+/// Worker thread that pages in cold values from disk while the node's thread serves other clients.
 final class ValueThread: @unchecked Sendable {
-    // Sendable: what it holds never changes but for `worker`, which only the node's thread uses.
+    // Sendable: all state is immutable except `worker`, which only the node's thread uses.
+    /// The cold values that one session is waiting for.
     struct Job: Sendable {
-        /// Who waits.
+        /// ID of the waiting session.
         let session: UInt64
         let values: [ColdValue]
     }
@@ -14,7 +15,7 @@ final class ValueThread: @unchecked Sendable {
     private let reports: Mailbox<UInt64>
     private var worker: WorkerThread?
 
-    /// Sessions that wait at once. Others read for themselves.
+    /// Maximum number of queued jobs. Further sessions read their values on the node's thread.
     static let capacity = 4096
 
     init(reports: Mailbox<UInt64>) throws(SocketError) {
@@ -24,7 +25,7 @@ final class ValueThread: @unchecked Sendable {
 
     func start(name: String) { worker = WorkerThread("\(name)-values") { self.run() } }
 
-    /// False when too many wait already.
+    /// Queues a job. Returns false if the queue is full.
     func post(_ job: Job) -> Bool { jobs.post(job) }
 
     func stop() {
@@ -34,7 +35,7 @@ final class ValueThread: @unchecked Sendable {
 
     private func run() {
         jobs.serve { batch in
-            // The disk does many at once.
+            // Start all reads before waiting for any, so that the disk serves them concurrently.
             for job in batch { for value in job.values { value.fetch() } }
             for job in batch where !jobs.isOver {
                 for value in job.values { value.wait() }

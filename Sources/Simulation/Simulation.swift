@@ -1,42 +1,43 @@
 import GrepvineDistCore
 package import GrepvineEngine
 
-/// How to run a seed; none of it changes what the seed means but the planted bug.
+/// Options for a simulation run. Only the planted bug changes the behaviour of a seed.
 package struct SimulationOptions: Sendable {
     package var plantedBug: NodeConfiguration.PlantedBug?
-    /// Keep what happened as text.
+    /// Whether to record a readable log of the run.
     package var keepsTrace = false
 
     package init() {}
 }
 
-/// What one seed showed.
+/// The results and statistics of one simulation run.
 package struct SimulationReport: Sendable {
     package let seed: UInt64
-    /// Empty when everything held.
+    /// Descriptions of the violated invariants; empty if the run passed.
     package let violations: [String]
-    /// Two runs of a seed have the same, or the simulation is not deterministic.
+    /// Hash of the run's events. It is equal for all runs of a seed if the simulation is
+    /// deterministic.
     package let traceHash: UInt64
     package let nodes: Int
     package let calls: Int
     package let succeeded: Int
     package let greps: Int
-    /// Greps that named versions known to be written and returned complete results.
+    /// Number of complete greps that were also checked as reads.
     package let wholeReads: Int
-    /// Programs that wrote to several keys.
+    /// Number of committed multi-key transactions.
     package let transfers: Int
-    /// What clients took from a queue.
+    /// Number of jobs that clients dequeued.
     package let jobs: Int
-    /// Writes that were tried again under their version.
+    /// Number of writes that were retried with their original version.
     package let retries: Int
-    /// By name.
+    /// Number of injected faults, by name.
     package let faults: [String: Int]
     package let steps: Int
     package let virtualTime: Duration
     package let trace: [String]
 }
 
-/// Whole clusters on one thread from a seed (section 16).
+/// Entry point of deterministic simulation testing: runs a cluster under faults from one seed.
 package enum Simulation {
     package static func run(
         seed: UInt64, options: SimulationOptions = SimulationOptions()
@@ -48,8 +49,8 @@ package enum Simulation {
         faults["blackout"] = simulator.blackouts
         faults["lost message"] = simulator.network.lost
         faults["duplicated message"] = simulator.network.duplicated
-        faults["value that went for room"] = simulator.evictions
-        faults["value that went to the disk alone"] = simulator.coolings
+        faults["evicted value"] = simulator.evictions
+        faults["spilled value"] = simulator.coolings
         return SimulationReport(
             seed: seed, violations: simulator.checker.violations + simulator.complaints,
             traceHash: simulator.trace.hash, nodes: simulator.plan.nodes,
@@ -65,35 +66,36 @@ package enum Simulation {
 extension Simulator {
     private static let second: Int64 = 1_000_000_000
 
-    /// The cluster forms, works under faults, and comes to rest.
+    /// Runs all phases: cluster formation, workload under faults, healing, quiescence and final
+    /// checks.
     func runAll() {
         for machine in machines { start(machine.index) }
         if plan.formsUnderFaults { beginFaults() }
-        wait(until: "the cluster forms", atMost: 30) { simulator in
+        wait(until: "the cluster to form", atMost: 30) { simulator in
             simulator.machines.contains { $0.process?.node.topology != nil }
         }
         if !plan.formsUnderFaults {
-            wait(until: "everybody belongs to the cluster", atMost: 30) { $0.unrest() == nil }
+            wait(until: "all nodes to join", atMost: 30) { $0.unrest() == nil }
             beginFaults()
         }
         beginClients()
         run(until: now + plan.faultyTime.wholeNanoseconds)
         endFaults()
-        // Life goes on for a while in a cluster that heals.
+        // The workload continues briefly while the cluster heals.
         run(until: now + Self.second)
         areClientsOn = false
         run(until: now + 3 * Self.second)
-        wait(until: "the cluster comes to rest", atMost: 60) { $0.unrest() == nil }
+        wait(until: "the cluster to converge", atMost: 60) { $0.unrest() == nil }
         finalReads()
     }
 
-    /// Runs until the condition holds; what never does is a violation of liveness.
+    /// Runs until the condition is true. A timeout is reported as a liveness violation.
     private func wait(until what: String, atMost seconds: Int64, _ holds: (Simulator) -> Bool) {
         let end = now + seconds * Self.second
         while !holds(self) {
             guard now < end else {
                 return complaints.append(
-                    "\(seconds) s were not enough until \(what): \(unrest() ?? "")")
+                    "timed out after \(seconds) s waiting for \(what): \(unrest() ?? "")")
             }
             run(until: now + Self.second / 4)
         }

@@ -1,8 +1,8 @@
 import CLinux
 
-/// The bytes of a record that is on the disk alone, for another thread to wait for.
+/// The on-disk byte range of a spilled record, which another thread can load into the page cache.
 package struct ColdValue: Sendable {
-    // Held, so that the bytes stay mapped.
+    // Retained so that the bytes stay mapped.
     private let segment: MemorySegment
     private let range: Range<Int>
 
@@ -11,23 +11,24 @@ package struct ColdValue: Sendable {
         self.range = range
     }
 
-    /// The system has them in memory, so that reading waits for no disk.
+    /// Whether the bytes are in the page cache, so that reading them does not block on the disk.
     package var isThere: Bool {
         grepvine_is_resident(segment.base + range.lowerBound, range.count) != 0
     }
 
-    /// Lets the disk begin, and returns at once.
+    /// Starts reading the bytes from disk and returns immediately.
     package func fetch() { grepvine_prefetch_pages(segment.base + range.lowerBound, range.count) }
 
-    /// Returns when the disk is done.
+    /// Blocks until the bytes have been read from disk.
     package func wait() { grepvine_load_pages(segment.base + range.lowerBound, range.count) }
 }
 
 extension RecordStore {
-    /// Some values are on the disk alone.
+    /// Whether any values have been spilled to disk.
     package var hasColdValues: Bool { segments.cold.bytes > 0 }
 
-    /// What readers of these keys would have to wait for.
+    /// Returns the cold values of these keys that are not in the page cache, so that reading them
+    /// would block.
     package func absentValues(
         of keys: some Sequence<Prefetch>
     ) -> [ColdValue] {
@@ -46,8 +47,8 @@ extension RecordStore {
         return values
     }
 
-    /// The process lets go of the pages of files that it has looked at; the system keeps them while
-    /// it has room.
+    /// Drops the process's resident pages of cold segments and file-backed search indexes. The
+    /// kernel keeps them in its page cache while memory allows.
     package func letColdPagesGo() {
         for state in segments.states {
             if state.isCold { state.segment?.letPagesGo() }

@@ -1,33 +1,38 @@
 import GrepvineDistCore
 
-/// What a store let go of for room, so that nothing as old is ever taken for new (E1): for the last
-/// evictions of a partition which key it was and how it was stamped, and for all those before them
-/// the highest stamp, the floor of the partition.
+/// Records the timestamps of evicted keys, so that an equally old or older version is never
+/// accepted as new (E1). Recent evictions are stored per key. Older ones are summarised by their
+/// highest timestamp, the partition's eviction floor.
 ///
-/// A partition has some buckets of eight. A full bucket forgets what is stamped lowest, and the
-/// floor rises by as little as it can. Its bytes are fixed once it is in use.
+/// Each partition has a set of 8-way buckets. A full bucket drops its lowest timestamp, which
+/// raises the floor as little as possible. The table has a fixed size once allocated.
 struct EvictionMemory {
     private var table: MemorySegment?
     private var floors = [HybridClock](
         repeating: HybridClock(rawValue: 0), count: Partition.count)
-    /// Which run of buckets each partition has; nil for one that the node does not own.
+    /// The region of the table that each partition uses; nil for a partition that this node does
+    /// not own.
     private var runs: [Int?] = Array(0..<Partition.count)
     private var runCount = Partition.count
     private var buckets = 1
-    /// Evictions to remember in all.
+    /// The total number of evictions to record per key.
     private let capacity: Int
     private(set) var count = 0
-    /// Nothing was ever evicted: what every merge and read looks at first.
+    /// Whether nothing has ever been evicted. Merges and reads check this first to skip the lookup.
     private(set) var isEmpty = true
 
     static let ways = 8
     static let entryBytes = 16
-    /// So that what is remembered of one partition fits into one message.
+    /// The bucket limit per partition, chosen so that one partition's history fits into one
+    /// message.
     static let mostBuckets = 2048
 
     private static let seed: UInt64 = 0x5333_4649_464f_0001
 
-    /// - Parameter isExpected: takes its bytes at once, so that the first eviction takes none.
+    /// Creates an empty history.
+    ///
+    /// - Parameter preallocate: Allocates the table now, so that the first eviction needs no
+    ///   memory.
     init(capacity: Int, isExpected: Bool) {
         self.capacity = capacity
         if isExpected { allocate() }
@@ -35,13 +40,14 @@ struct EvictionMemory {
 
     var bytes: Int { table?.footprint ?? 0 }
 
-    /// A hash of the key that is the same on all nodes; never 0.
+    /// Returns a non-zero hash of the key that is the same on all nodes.
     static func name(of key: UnsafeRawBufferPointer) -> UInt64 {
         max(1, Mix.hash(key.bytes, seed: seed))
     }
 
-    /// Divides the memory among these partitions. When they are others than before, what is
-    /// remembered exactly goes into the floors; what another node has now is its own to remember.
+    /// Divides the table among the owned partitions. If the set has changed, per-key entries are
+    /// collapsed into the floors, and the history of partitions that are no longer owned is
+    /// discarded.
     mutating func own(_ partitions: [Partition]) {
         var runs = [Int?](repeating: nil, count: Partition.count)
         for (run, partition) in partitions.enumerated() { runs[Int(partition.number)] = run }
@@ -55,7 +61,7 @@ struct EvictionMemory {
         allocate()
     }
 
-    /// A record of the key, stamped like this or lower, was let go of.
+    /// Records that versions of a key up to this timestamp were evicted.
     mutating func insert(_ name: UInt64, _ partition: Partition, _ clock: HybridClock) {
         isEmpty = false
         allocate()
@@ -68,7 +74,7 @@ struct EvictionMemory {
             }
             if bucket[2 * way + 1] < bucket[2 * lowest + 1] { lowest = way }
         }
-        // A free place has a stamp of 0, which raises nothing.
+        // An empty entry has timestamp 0, which leaves the floor unchanged.
         let forgotten = min(bucket[2 * lowest + 1], clock.rawValue)
         raise(partition, to: HybridClock(rawValue: forgotten))
         guard bucket[2 * lowest + 1] < clock.rawValue else { return }
@@ -77,7 +83,7 @@ struct EvictionMemory {
         bucket[2 * lowest + 1] = clock.rawValue
     }
 
-    /// Up to where records of the key may have been let go of; 0 for never.
+    /// Returns the highest timestamp at which the key may have been evicted; 0 if it never was.
     func limit(of name: UInt64, _ partition: Partition) -> HybridClock {
         max(floor(of: partition), exactly(name, partition))
     }
@@ -90,7 +96,7 @@ struct EvictionMemory {
         return HybridClock(rawValue: 0)
     }
 
-    /// Something newer of the key is stored.
+    /// Removes a key's entry once a newer value has been stored.
     mutating func remove(_ name: UInt64, _ partition: Partition) {
         guard let bucket = bucket(of: name, partition) else { return }
         for way in 0..<Self.ways where bucket[2 * way] == name {
@@ -107,7 +113,7 @@ struct EvictionMemory {
         floors[number] = max(floors[number], clock)
     }
 
-    /// Names and stamps, in no particular order.
+    /// Returns the key ids and timestamps recorded for a partition, in no particular order.
     func entries(of partition: Partition) -> [(name: UInt64, clock: HybridClock)] {
         guard let words = words(of: partition) else { return [] }
         var entries: [(UInt64, HybridClock)] = []
@@ -117,7 +123,8 @@ struct EvictionMemory {
         return entries
     }
 
-    /// The partition is learned anew from other owners.
+    /// Clears a partition's entries and floor, for example before they are fetched again from other
+    /// owners.
     mutating func forget(_ partition: Partition) {
         blur(partition)
         floors[Int(partition.number)] = HybridClock(rawValue: 0)

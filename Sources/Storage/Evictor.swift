@@ -1,13 +1,13 @@
 package import GrepvineDistCore
 
-/// What was let go of for room since the start.
+/// Eviction counters since startup, by cause.
 package struct EvictionCounts: Hashable, Sendable {
-    /// Values that nobody had read for a while, and what had expired.
+    /// Values evicted because they had not been read recently.
     package var untouched: UInt64 = 0
     package var expired: UInt64 = 0
-    /// What another owner had decided about.
+    /// Values evicted on another owner's eviction notice.
     package var told: UInt64 = 0
-    /// Values that went to the disk alone, and are still there: none of those that were let go of.
+    /// Values spilled to disk. These remain readable and are not included in `total`.
     package var cooled: UInt64 = 0
 
     package init() {}
@@ -15,32 +15,35 @@ package struct EvictionCounts: Hashable, Sendable {
     package var all: UInt64 { untouched + expired + told }
 }
 
-/// Where the eviction is, and what it is about (E1).
+/// The state of the eviction scan (E1): S3-FIFO applied to log segments.
 ///
-/// S3-FIFO in a log: segments wait in two queues, those with new records and those whose records
-/// were kept before. While new ones hold more than a tenth, the oldest of them is looked at next,
-/// otherwise the oldest kept one. What was read since the last look stays where it is, and the
-/// segment goes to the end of the kept ones; the rest goes, and the cleaner packs what is left.
+/// Segments wait in two FIFO queues: `new` for recent writes, and `main` for segments that survived
+/// a scan. The oldest `new` segment is scanned next while that queue holds more than 10% of the
+/// live bytes, otherwise the oldest `main` segment. Records read since the last scan stay in place,
+/// and the segment moves to the back of `main`. The other records are evicted, and compaction
+/// reclaims their space.
 struct Evictor {
-    /// The segment in work, by number and serial, and how far it is; 0 for none.
+    /// The number of the segment being scanned; 0 for none. `serial` detects reuse of the number,
+    /// and `position` is the scan offset.
     var victim = 0
     var serial: UInt64 = 0
     var position = 0
-    /// Bytes of segments that merges have earned it to look at.
+    /// The scan work that merges have accrued, in segment bytes.
     var debt = 0
     var counts = EvictionCounts()
     var memory: EvictionMemory
-    /// Whether this node decides about a partition, by number.
+    /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
     var leads = [Bool](repeating: true, count: Partition.count)
-    /// What the other owners must be told: see `takeDecisions`.
+    /// Encoded `EvictionNotice`s waiting to be sent to the other owners; see `takeEvictionNotices`.
     var decisions: [UInt8] = []
     var tells = false
 
-    /// Bytes to look at per byte appended: some of them are not this node's to decide about.
+    /// Bytes to scan per byte appended. The ratio allows for records whose eviction another owner
+    /// decides.
     static let pace = 8
     static let hurry = 32
     static let batch = 16 << 10
-    /// Bytes of decisions that wait to be taken; past them nothing is decided.
+    /// The limit of `pendingNotices` in bytes. Eviction pauses while it is reached.
     static let mostDecisions = 256 << 10
 
     init(_ configuration: StoreConfiguration) {
@@ -58,7 +61,7 @@ struct Evictor {
     }
 }
 
-/// One decision in bytes: stamp, origin, length of the key, key.
+/// The encoding of one eviction decision for other owners: timestamp, origin, key length and key.
 package enum EvictionNotice {
     static let head = 18
 
@@ -71,7 +74,8 @@ package enum EvictionNotice {
         bytes.append(contentsOf: key)
     }
 
-    /// The first of some decisions, and how many bytes it takes; nil when there is no whole one.
+    /// Decodes the first notice in `bytes` and returns it with its encoded size; nil if it is
+    /// truncated or invalid.
     package static func first(
         of bytes: UnsafeRawBufferPointer
     ) -> (key: UnsafeRawBufferPointer, version: Version, size: Int)? {

@@ -1,12 +1,14 @@
-/// A page of the key index: cache lines of eight slots. A line fills from its first slot, and
-/// what does not fit goes on to the next line, so a search ends at a line that is not full.
+/// A page of the key index: an array of cache lines with eight slots each. A line fills from its
+/// first slot and overflows into the next line, so a lookup stops at the first line that is not
+/// full.
 ///
-/// The same page may stand several times in a directory; only the first of them counts.
+/// Several directory entries may refer to the same page; only the first holds the valid `count`.
 struct IndexPage {
     var slots: UnsafeMutablePointer<UInt64>?
     var count: UInt32 = 0
     var lines: UInt16 = 0
-    /// Bits of the hash, after those of the partition, that all of its keys share.
+    /// The page's local depth: the number of hash bits, after the partition bits, that all its keys
+    /// share.
     var depth: UInt8 = 0
 
     static let lineSlots = 8
@@ -23,7 +25,8 @@ struct IndexPage {
             as: UInt64.self, repeating: 0, count: lines * Self.lineSlots)
     }
 
-    /// Lines for `count` keys with room for a thirteenth more and at least one.
+    /// Returns the number of lines for `count` keys, with headroom for 1/13 more keys and at least
+    /// one.
     static func lines(for count: Int) -> Int { count == 0 ? 0 : count * 2 / 13 + 1 }
 
     func free() { slots?.deallocate() }
@@ -31,25 +34,26 @@ struct IndexPage {
     var bytes: Int { Int(lines) * Self.lineBytes }
     var slotCount: Int { Int(lines) * Self.lineSlots }
 
-    /// One slot in eight stays free: probing stays short, and some line is never full.
+    /// Whether the load factor has reached 7/8. The limit keeps probing short and guarantees a line
+    /// that is not full.
     var isFull: Bool { Int(count) >= Int(lines) * (Self.lineSlots - 1) }
 
-    /// The line where the search for a fingerprint begins.
+    /// Returns the line at which probing for a fingerprint starts.
     @inline(__always)
     func home(_ fingerprint: UInt64) -> Int {
         Int((fingerprint &* UInt64(lines)) >> 16)
     }
 
-    /// Fetches header and key of every record, before a walk over the page.
+    /// Prefetches the header and key of every record in the page, ahead of a scan.
     func prefetchRecords(_ bases: SegmentBases) {
         for slot in UnsafeBufferPointer(start: slots, count: slotCount) where slot != 0 {
             bases.prefetchHead(at: RecordAddress(slot: slot))
         }
     }
 
-    /// Puts a slot where a search will find it. The page is not full.
+    /// Inserts a slot value by linear probing. The page must not be full.
     func place(_ slot: UInt64) {
-        guard let slots else { preconditionFailure("an empty page has no room") }
+        guard let slots else { preconditionFailure("cannot insert into an index page without slots") }
         var line = home(slot >> 48)
         while true {
             let start = slots + line * Self.lineSlots
@@ -61,10 +65,10 @@ struct IndexPage {
         }
     }
 
-    /// Empties a slot and closes the gap: first within its line, then with what had to go on from
-    /// here to later lines.
+    /// Clears a slot and closes the gap, first within its line and then by moving back entries that
+    /// overflowed into later lines.
     func vacate(_ slot: UnsafeMutablePointer<UInt64>) {
-        guard let slots else { preconditionFailure("an empty page has no slots") }
+        guard let slots else { preconditionFailure("cannot remove from an index page without slots") }
         var line = (slot - slots) / Self.lineSlots
         var hole = slot
         while true {
@@ -80,7 +84,7 @@ struct IndexPage {
         }
     }
 
-    /// A slot in a later line that would have gone to `line` had there been room.
+    /// Returns a slot in a later line whose entry probed past `line` because that line was full.
     private func overflow(
         past line: Int, _ slots: UnsafeMutablePointer<UInt64>
     ) -> UnsafeMutablePointer<UInt64>? {
@@ -107,7 +111,7 @@ struct IndexPage {
 
     private func next(_ line: Int) -> Int { line + 1 == Int(lines) ? 0 : line + 1 }
 
-    /// Steps from one line on to another, around the end.
+    /// Returns the number of probe steps from one line to another, wrapping around the page.
     private func distance(_ from: Int, _ to: Int) -> Int {
         to >= from ? to - from : to - from + Int(lines)
     }

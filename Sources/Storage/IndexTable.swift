@@ -1,13 +1,15 @@
 import CLinux
 import GrepvineDistCore
 
-/// One partition's part of the key index: a directory of 2^depth pages, none before the first key.
+/// One partition's part of the key index: an extendible hashing directory with 2^depth entries,
+/// allocated with the first key.
 struct IndexTable {
     var pages: UnsafeMutablePointer<IndexPage>?
     var depth = 0
     var count = 0
 
-    /// Makes pages for so many keys unless there are some. Returns their size in bytes.
+    /// Allocates pages for the given number of keys, unless pages already exist. Returns the bytes
+    /// allocated.
     mutating func reserve(_ keys: Int, _ pageLines: Int) -> Int {
         guard pages == nil else { return 0 }
         while IndexPage.lines(for: keys >> depth) > pageLines { depth += 1 }
@@ -20,7 +22,7 @@ struct IndexTable {
         return bytes
     }
 
-    /// Frees pages and directory.
+    /// Frees the pages and the directory.
     mutating func free() {
         guard let pages else { return }
         var index = 0
@@ -32,7 +34,7 @@ struct IndexTable {
         self = IndexTable()
     }
 
-    /// What directory and pages take.
+    /// The memory used by the directory and its pages, in bytes.
     var bytes: Int {
         guard let pages else { return 0 }
         var bytes = MemoryLayout<IndexPage>.stride << depth
@@ -44,28 +46,30 @@ struct IndexTable {
         return bytes
     }
 
-    /// Entries of the directory that stand for one page.
+    /// Returns the number of consecutive directory entries that refer to `page`.
     func run(of page: IndexPage) -> Int { 1 << (depth - Int(page.depth)) }
 
-    /// The first entry of the page that a hash belongs to: the one that counts its keys.
+    /// Returns the first directory entry of the page for a hash, which is the entry that holds the
+    /// page's key count.
     @inline(__always)
     func canonicalPage(_ hash: KeyHash) -> UnsafeMutablePointer<IndexPage> {
-        guard let pages else { preconditionFailure("a partition without pages") }
+        guard let pages else { preconditionFailure("partition index has no pages") }
         let index = hash.directoryIndex(depth: depth)
         return pages + (index & ~(run(of: pages[index]) - 1))
     }
 
-    /// Makes every entry of a run stand for `page`.
+    /// Points `length` consecutive directory entries at `page`.
     func setRun(_ first: UnsafeMutablePointer<IndexPage>, _ length: Int, to page: IndexPage) {
         for index in 0..<length { first[index] = page }
     }
 
-    /// May the directory double? It must not outgrow the keys, even if their hashes are alike.
+    /// Whether the directory may double. Its size is bounded by the key count, even if many hashes
+    /// collide.
     var mayDouble: Bool { depth < KeyHash.deepest && 8 << depth <= count }
 
-    /// Returns by how many bytes the directory grew.
+    /// Doubles the directory and returns the number of bytes added.
     mutating func double() -> Int {
-        guard let pages else { preconditionFailure("a partition without pages") }
+        guard let pages else { preconditionFailure("partition index has no pages") }
         let size = 1 << depth
         let doubled = UnsafeMutablePointer<IndexPage>.allocate(capacity: 2 * size)
         for index in 0..<size {
@@ -79,7 +83,7 @@ struct IndexTable {
 }
 
 extension KeyIndex {
-    /// Makes the pages of a partition anew when most of what they take is for keys that are gone.
+    /// Rebuilds a partition's pages if most of their slots are unused after removals.
     mutating func shrink(_ partition: Partition, _ bases: SegmentBases) {
         let table = tables + Int(partition.number)
         let bytes = table.pointee.bytes
@@ -94,8 +98,8 @@ extension KeyIndex {
         }
     }
 
-    /// Grows or splits pages until one more key with this hash fits. Returns by how many bytes the
-    /// index grew.
+    /// Grows or splits pages until one more key with this hash fits. Returns the number of bytes
+    /// added to the index.
     func makeRoom(
         in table: UnsafeMutablePointer<IndexTable>, _ hash: KeyHash, _ bases: SegmentBases
     ) -> Int {
@@ -125,7 +129,7 @@ extension KeyIndex {
     ) -> Int {
         let old = page.pointee
         let lines = min(limit, max(Int(old.lines) + 1, IndexPage.lines(for: Int(old.count) + 1)))
-        precondition(lines > old.lines, "half a million keys of one partition share one hash")
+        precondition(lines > old.lines, "index page overflow: too many keys of one partition have colliding hashes")
         var new = IndexPage(lines: lines, depth: Int(old.depth))
         for index in 0..<old.slotCount {
             guard let slot = old.slots?[index], slot != 0 else { continue }
@@ -137,14 +141,14 @@ extension KeyIndex {
         return new.bytes - old.bytes
     }
 
-    /// Divides a page by the next bit of its keys' hashes, which only the records know: they are
-    /// fetched all at once, then read.
+    /// Splits a page on the next bit of its keys' hashes. Slots do not store that bit, so the
+    /// records are prefetched together and their keys rehashed.
     private func split(
         _ page: UnsafeMutablePointer<IndexPage>, in table: IndexTable,
         _ bases: SegmentBases
     ) -> Int {
         let old = page.pointee
-        guard let slots = old.slots else { preconditionFailure("an empty page is never full") }
+        guard let slots = old.slots else { preconditionFailure("cannot split an index page without slots") }
         for index in 0..<old.slotCount where slots[index] != 0 {
             grepvine_prefetch(bases.pointer(RecordAddress(slot: slots[index])))
         }
@@ -173,7 +177,8 @@ extension KeyIndex {
         return new.0.bytes + new.1.bytes - old.bytes
     }
 
-    /// For the halves of a page that may be larger than usual: never too few lines for the keys.
+    /// Returns the number of lines for one half of a split page. It exceeds `pageLines` only if the
+    /// keys would not fit otherwise.
     private func lines(_ count: Int) -> Int {
         max(min(pageLines, IndexPage.lines(for: count)), (count + 6) / 7)
     }

@@ -1,33 +1,35 @@
 package import GrepvineDistCore
 
-/// What has become of keys lately, for clients that want to hear of it.
+/// Buffers recent key writes, deletions and expirations for keyspace notifications.
 package struct KeyEvents {
+    /// The type of change to a key.
     package enum Kind: Sendable {
         case deleted, expired
-        /// With a value of this type.
+        /// The key was written with a value of this type.
         case written(ContentType)
     }
 
+    /// One change to one key.
     package struct Event {
         package let key: Key
         package let partition: Partition
         package let kind: Kind
     }
 
-    /// Ascending.
+    /// Selects which events are recorded. Each level includes the previous one.
     package enum Wanted: Int, Comparable, Sendable {
         case none, gone, all
 
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     }
 
-    /// What nobody wants to hear of is not noted.
+    /// The events that subscribers need; other events are not recorded.
     package var wanted = Wanted.none {
         didSet { if wanted == .none { events = [] } }
     }
 
     private var events: [Event] = []
-    /// Whoever looks too rarely is not told of more.
+    /// The buffer limit. Further events are dropped until `take` is called.
     private static let most = 10_000
 
     mutating func note(_ record: RecordView, _ kind: Kind) {

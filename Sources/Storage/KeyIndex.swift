@@ -1,18 +1,18 @@
 import CLinux
 import GrepvineDistCore
 
-/// Finds records by key: extendible hashing, one directory of pages per partition.
+/// The hash index from keys to record addresses: extendible hashing with one directory of pages per
+/// partition.
 ///
-/// A page is a run of cache lines of eight slots with linear probing from line to line; a slot is
-/// 16 bits of hash, one that says whether the key was read, and a 47-bit `RecordAddress`. A page
-/// that fills grows up to `pageLines`, then splits by the next bit of the hash, so no insertion
-/// costs more than one page and a copy of one partition's directory, however many keys there are.
-/// Pages do not merge one by one: when most keys of a partition have gone, all of its pages are
-/// made anew.
+/// A page is an array of cache lines with eight slots each, probed linearly from line to line. A
+/// slot holds a 16-bit fingerprint, an accessed bit and a 47-bit `RecordAddress`. A full page grows
+/// up to `pageLines` and then splits on the next hash bit, so an insertion costs at most one page
+/// and a copy of one partition's directory, regardless of the key count. Pages are never merged; a
+/// partition's pages are rebuilt when most of its keys have been removed.
 ///
-/// `@unchecked Sendable`: it owns its memory alone, and cannot be copied.
+/// `@unchecked Sendable`: the index is the sole owner of its memory and is noncopyable.
 struct KeyIndex: ~Copyable, @unchecked Sendable {
-    /// Slots in use, and bytes that pages and directories take.
+    /// The number of slots in use.
     private(set) var count = 0
     private(set) var bytes = 0
 
@@ -38,7 +38,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     private static let emptyBytes = Partition.count * MemoryLayout<IndexTable>.stride
 
-    /// Bytes of the key index that grow with the number of keys.
+    /// The bytes used by pages and directories, excluding the fixed per-partition overhead.
     var pageBytes: Int { bytes - Self.emptyBytes }
 
     func hash(of key: UnsafeRawBufferPointer, _ partition: Partition) -> KeyHash {
@@ -48,7 +48,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     func hash(of record: RecordView) -> KeyHash { hash(of: record.key, record.partition) }
 
-    /// The page that a hash belongs to. Empty pages have no slots.
+    /// Returns the page for a hash. An empty page has no slots.
     @inline(__always)
     func page(_ hash: KeyHash) -> IndexPage {
         let table = tables[hash.tableNumber]
@@ -69,12 +69,12 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         guard let slots = page.slots else { return }
         let line = slots + page.home(hash.fingerprint) * IndexPage.lineSlots
         grepvine_prefetch(line)
-        // Pages are kept full, so that many keys have gone on to the next line.
+        // Pages run at a high load factor, so many keys have overflowed into the next line.
         grepvine_prefetch(line + IndexPage.lineSlots)
     }
 
-    /// Where the first record lies that may be that of a hash; nearly always it is. No record is
-    /// read. The slot is remembered for the look-up that will follow.
+    /// Returns the address in the first slot whose fingerprint matches, which is almost always the
+    /// key's record. No record is read. The slot is cached for the lookup that follows.
     @inline(__always)
     func guess(_ hash: KeyHash) -> RecordAddress? {
         guard let slot = firstSlot(of: hash, where: { _ in true }) else { return nil }
@@ -82,7 +82,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         return RecordAddress(slot: slot.pointee)
     }
 
-    /// The slot of a key; valid until the next insertion or removal.
+    /// Returns the slot of a key. The pointer is valid until the next insertion or removal.
     @inline(__always)
     func slot(
         of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ bases: SegmentBases
@@ -93,12 +93,13 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         return firstSlot(of: hash) { bases.record($0).hasKey(key) }
     }
 
-    /// The slot that holds exactly this address; no record is read.
+    /// Returns the slot that points at `address`, without reading any record.
     func slot(at address: RecordAddress, _ hash: KeyHash) -> UnsafeMutablePointer<UInt64>? {
         firstSlot(of: hash) { $0.bits == address.bits }
     }
 
-    /// Probes the slots with the fingerprint of a hash until one is meant.
+    /// Probes the slots with the hash's fingerprint and returns the first whose address satisfies
+    /// `isMatch`.
     @inline(__always)
     func firstSlot(
         of hash: KeyHash, where isMeant: (RecordAddress) -> Bool
@@ -108,7 +109,8 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         var line = page.home(hash.fingerprint)
         for _ in 0..<Int(page.lines) {
             let start = slots + line * IndexPage.lineSlots
-            // No branch for each slot: the processor would guess wrong for nearly every key.
+            // Compare all eight slots at once: a branch per slot would be mispredicted for almost
+            // every key.
             var matches = grepvine_match_slots(start, UInt16(hash.fingerprint))
             while matches != 0 {
                 let slot = start + matches.trailingZeroBitCount
@@ -121,7 +123,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         return nil
     }
 
-    /// Makes pages for so many keys that are to come, which saves growing and splitting them.
+    /// Preallocates pages for the expected number of keys, to avoid growing and splitting them.
     mutating func reserve(_ keys: Int) {
         let share = keys / Partition.count
         for number in 0..<Partition.count where share > 0 {
@@ -129,12 +131,12 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Adds a key that is not there.
+    /// Inserts a key that is not yet in the index.
     mutating func insert(_ hash: KeyHash, _ address: RecordAddress, _ bases: SegmentBases) {
         insert(hash, hash.fingerprint << 48 | address.bits, bases)
     }
 
-    /// Adds a key that is not there, given its already encoded slot.
+    /// Inserts an already encoded slot value for a key that is not yet in the index.
     mutating func insert(_ hash: KeyHash, _ slot: UInt64, _ bases: SegmentBases) {
         let table = tables + hash.tableNumber
         guesses.removeAll()
@@ -146,7 +148,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         count += 1
     }
 
-    /// Takes out what `slot` found for the same hash.
+    /// Removes a slot that was found by a lookup with the same hash.
     mutating func remove(_ slot: UnsafeMutablePointer<UInt64>, _ hash: KeyHash) {
         let table = tables + hash.tableNumber
         let page = table.pointee.canonicalPage(hash)
@@ -157,7 +159,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         count -= 1
     }
 
-    /// Frees the pages of a partition, which take so many bytes.
+    /// Frees a partition's pages. `bytes` must be their current size.
     mutating func forget(_ table: UnsafeMutablePointer<IndexTable>, _ bytes: Int) {
         count -= table.pointee.count
         self.bytes -= bytes
@@ -172,10 +174,10 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         bytes = Self.emptyBytes
     }
 
-    /// Set in a slot whose key was read since the bit was cleared (E1).
+    /// The slot bit that is set when the key is read, and cleared by the eviction scan (E1).
     static let touched: UInt64 = 1 << 47
 
-    /// Points a slot at where its record is now.
+    /// Points a slot at a new record address, keeping its fingerprint and accessed bit.
     @inline(__always)
     static func move(_ slot: UnsafeMutablePointer<UInt64>, to address: RecordAddress) {
         slot.pointee = slot.pointee & ~RecordAddress.mask | address.bits
@@ -183,7 +185,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 }
 
 extension SegmentBases {
-    /// Fetches the header of a record and a short key, which may lie in two cache lines.
+    /// Prefetches a record's header and a short key, which may span two cache lines.
     @inline(__always)
     func prefetchHead(at address: RecordAddress) {
         grepvine_prefetch(pointer(address))
@@ -192,17 +194,18 @@ extension SegmentBases {
 }
 
 extension KeyHash {
-    /// The low 16 bits: the directory uses the high ones.
+    /// The low 16 bits of the hash. The directory uses the high bits.
     @inline(__always)
     var fingerprint: UInt64 { bits & 0xffff }
 
     @inline(__always)
     var tableNumber: Int { Int(bits >> 54) }
 
-    /// Which entry of a partition's directory of 2^depth pages.
+    /// Returns the index of this hash in a directory with 2^depth entries.
     @inline(__always)
     func directoryIndex(depth: Int) -> Int { Int((bits & (1 << 54 - 1)) >> UInt64(54 - depth)) }
 
-    /// Hash bits that are left for a directory: the rest are partition and fingerprint.
+    /// The maximum directory depth: the hash bits not used by the partition number and the
+    /// fingerprint.
     static let deepest = 54 - 16
 }

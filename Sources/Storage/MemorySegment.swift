@@ -4,26 +4,26 @@
     import Glibc
 #endif
 
-/// One run of memory that records are appended to, back to back. Unmapped when its last reader is
-/// gone, on whichever thread that is.
+/// A contiguous memory mapping to which records are appended. It is unmapped when the last
+/// reference is released, on any thread.
 ///
-/// `@unchecked Sendable`: only the store writes, only above its tail, and a reader on another
-/// thread got the tail that it reads up to through a queue. Bytes below a tail change only while
-/// no other thread has the segment.
+/// `@unchecked Sendable`: only the store writes, and only beyond the tail; a reader on another
+/// thread receives its tail offset through a queue. Bytes below the tail change only while no other
+/// thread holds the segment.
 package final class MemorySegment: @unchecked Sendable {
     let base: UnsafeMutableRawPointer
-    /// Bytes that records may take.
+    /// The number of bytes available for records.
     package let capacity: Int
-    /// Bytes that it takes from the system when all of its pages are touched.
+    /// The size of the mapping in bytes, which is its memory use once all pages are touched.
     package let footprint: Int
 
-    /// Zeroes behind the last record, so that a vector load never leaves the mapping.
+    /// Zero bytes reserved after the last record, so that a SIMD load never reads past the mapping.
     package static let padding = 64
 
     private static let page = 4096
 
-    /// Takes `bytes` from the system, rounded up to pages; nil when it has no more. Pages are
-    /// touched only as records arrive.
+    /// Maps `bytes` of anonymous memory, rounded up to the page size; nil if the mapping fails.
+    /// Pages are touched only as records are appended.
     package init?(bytes: Int) {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
@@ -32,14 +32,14 @@ package final class MemorySegment: @unchecked Sendable {
         guard let address, address != MAP_FAILED else { return nil }
         base = address
         #if !canImport(Darwin)
-            // Records are looked at in no order: with pages of 4 KiB most looks would miss the
-            // processor's table of pages as well. Where there are no large ones, nothing changes.
+            // Records are accessed randomly, so with 4 KiB pages most accesses would also miss the
+            // TLB. The call has no effect where huge pages are unavailable.
             madvise(address, footprint, MADV_HUGEPAGE)
         #endif
     }
 
-    /// Makes a segment backed by a private file in `directory`, so that the system may page it out
-    /// and reuse the memory. Nil when there is no room.
+    /// Creates a segment backed by an unlinked file in `directory`, so that the kernel can page it
+    /// out. Returns nil if the file cannot be created, allocated or mapped.
     package init?(bytes: Int, in directory: String) {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
@@ -48,15 +48,15 @@ package final class MemorySegment: @unchecked Sendable {
         guard file >= 0 else { return nil }
         defer { close(file) }
         unlink(path)
-        // Room that is missing later would end the process.
+        // Reserve the disk space now: running out on a later page fault would kill the process.
         guard posix_fallocate(file, 0, off_t(footprint)) == 0 else { return nil }
         let address = mmap(nil, footprint, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0)
         guard let address, address != MAP_FAILED else { return nil }
         base = address
     }
 
-    /// Bytes of a file from `offset` on, which are read when somebody looks at them; nil when the
-    /// system cannot. The file has all of them, with the padding.
+    /// Maps part of a file read-only from `offset`, to be paged in on demand; nil if the mapping
+    /// fails. The file must cover the entire range, including the padding.
     package init?(bytes: Int, of file: Int32, at offset: Int) {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
@@ -67,22 +67,23 @@ package final class MemorySegment: @unchecked Sendable {
 
     deinit { munmap(base, footprint) }
 
-    /// Gives the memory back: the same bytes are in a file from `offset` on. Readers on any thread
-    /// notice nothing. False when the system cannot.
+    /// Releases the segment's memory by mapping a file over it at the same address. The file must
+    /// hold identical bytes at `offset`, so readers on any thread are unaffected. Returns false if
+    /// the mapping fails.
     package func move(to file: Int32, at offset: Int) -> Bool {
         let address = mmap(
             base, footprint, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset))
         guard address == base else { return false }
-        // One value is wanted here and one there.
+        // Cold values are accessed randomly, so disable readahead.
         madvise(base, footprint, MADV_RANDOM)
         return true
     }
 
-    /// Releases the pages of a file-backed segment that the process has touched. The system caches
-    /// them as long as it has room.
+    /// Drops the resident pages of a file-backed segment. The kernel keeps them in its page cache
+    /// while memory allows.
     package func letPagesGo() { madvise(base, footprint, MADV_DONTNEED) }
 
-    /// Gives back the memory behind the large pages that records up to `tail` use or will soon use.
+    /// Releases the memory beyond the huge pages that records up to `tail` use or will soon use.
     func releasePages(behind tail: Int) {
         let large = Int(UpcomingPage.size)
         let first = Int(bitPattern: base)
@@ -91,7 +92,8 @@ package final class MemorySegment: @unchecked Sendable {
         if offset < footprint { madvise(base + offset, footprint - offset, MADV_DONTNEED) }
     }
 
-    /// All that records may take. Only who has made the segment and given it to nobody may write.
+    /// The entire record area. Only the segment's creator may write to it, and only before sharing
+    /// the segment.
     package var room: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: base, count: capacity)
     }

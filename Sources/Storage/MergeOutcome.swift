@@ -1,17 +1,20 @@
 package import GrepvineDistCore
 
-/// What the one door to the store answers (W1).
+/// The result of `RecordStore.merge`, through which every write enters the store (W1).
 package enum MergeOutcome: Hashable, Sendable {
-    /// Stored.
+    /// The record was stored.
     case accepted
-    /// This very version is stored already: as good as accepted.
+    /// The same version is already stored. Equivalent to `accepted`.
     case identical
-    /// This very version is stored with another value: somebody used a version twice (V2).
+    /// The same version is already stored with a different value, so a writer has reused a version
+    /// (V2).
     case differing
-    /// A version that the record does not beat is stored.
+    /// The record was not stored, because the stored version is higher than the record's or the
+    /// expected one.
     case superseded(Version)
-    /// What is stamped up to here was let go of for room, and does not come back (E1).
+    /// The record was rejected, because versions of the key up to this timestamp may have been
+    /// evicted and must not return (E1).
     case evicted(HybridClock)
-    /// No room, and nothing changed.
+    /// The store is out of memory or disk space; nothing was written.
     case overloaded
 }

@@ -1,21 +1,22 @@
 import GrepvineDistCore
 
-/// What the store counts for each partition as records come and go.
+/// The digest and record counters of one partition, updated on every insertion and removal.
 struct PartitionState {
     var digest = PartitionDigest.empty
     var values = 0
-    /// The number of values that are pieces of long collections.
+    /// The number of values that are chunks of chunked collections.
     var pieces = 0
     /// The number of values in databases other than 0 (`Database`).
     var ofOthers = 0
-    /// Values whose records have more than `longestShort` bytes.
+    /// The number of values whose records exceed `largeRecordThreshold` bytes.
     var long = 0
     var tombstones = 0
     var tombstoneBytes = 0
     var expiring = 0
-    /// No value of the partition expires before this; lower than the truth until the next walk.
+    /// A lower bound on the expiry times of the partition's values, recomputed by the expiry scan.
     var earliestExpiry = Int64.max
-    /// No tombstone of it may go behind an earlier fence; lower than the truth until a purge.
+    /// A lower bound on the purge horizon at which any of the partition's tombstones can be purged,
+    /// recomputed by each purge.
     var earliestPurge = UInt64.max
 
     private static let longestShort = 4 << 10

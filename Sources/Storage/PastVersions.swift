@@ -1,38 +1,38 @@
 import CLinux
 package import GrepvineDistCore
 
-/// Versions that were stored here and made room for newer ones lately. An owner that is asked once
-/// more to take such a version can say that it had it, so that its writer does not write again what
-/// others have already read and replaced (W2).
+/// The versions that this store recently held and has since replaced or removed. When a write is
+/// retried, a replica can report that it once stored that version, so the coordinator does not
+/// rewrite a value that clients may already have read and overwritten (W2).
 ///
-/// A table of fixed size, in which each version has one place. What is driven out of its place
-/// leaves its stamp behind: of versions up to that one the table no longer knows whether they were
-/// here.
+/// The history is a fixed-size, direct-mapped table. Each entry also keeps the highest timestamp
+/// displaced from it; for versions up to that timestamp the result is unknown.
 struct PastVersions: ~Copyable {
-    /// All zeroes at first.
+    /// One table entry, initially all zeroes.
     private struct Place {
         var version: Version
-        /// The highest stamp that was driven out.
+        /// The highest timestamp that was displaced from this entry.
         var forgotten: HybridClock
     }
 
     private static let count = 1 << 16
-    /// No place lies across two cache lines, and the table fits one large page of 2 MiB.
+    /// The entry stride, chosen so that no entry spans two cache lines and the table fits one 2 MiB
+    /// huge page.
     private static let placeBytes = 32
 
-    /// Mapped when it is first needed.
+    /// The table's memory, mapped on first use.
     private var memory: MemorySegment?
     private var places: UnsafeMutableRawPointer?
-    /// Versions up to this one may have been here in an earlier life; nil while nothing is to be
-    /// remembered.
+    /// The timestamp up to which versions may have been stored in a previous boot; nil while the
+    /// history is disabled.
     private var start: HybridClock?
-    /// The latest versions. They wait here while their places are fetched from memory.
+    /// Recently added versions, buffered here while their table entries are prefetched.
     private let latest = UnsafeMutableBufferPointer<Version>.allocate(capacity: 32)
     private var latestCount = 0
 
     deinit { latest.deallocate() }
 
-    /// Remembers from now on. Up to `start` versions may have been here and gone before.
+    /// Starts recording. Versions up to `start` may have been stored and replaced earlier.
     mutating func begin(after start: HybridClock) { self.start = start }
 
     var hasBegun: Bool { start != nil }
@@ -52,7 +52,7 @@ struct PastVersions: ~Copyable {
             places = memory?.base
         }
         for version in latest {
-            guard let place = place(of: version) else { preconditionFailure("no memory for 2 MiB") }
+            guard let place = place(of: version) else { preconditionFailure("cannot allocate 2 MiB for the version history") }
             let old = place.pointee
             guard old.version != version else { continue }
             let forgotten = max(old.forgotten, old.version.clock)
@@ -61,9 +61,11 @@ struct PastVersions: ~Copyable {
         latestCount = 0
     }
 
-    /// Whether the version was here and made room for another one; nil when that is forgotten.
+    /// Returns whether the version was once stored here and then replaced or removed; nil if that
+    /// is no longer known.
     ///
-    /// - Parameter isOwn: it was stamped in this life, so that no earlier one can have had it.
+    /// - Parameter isFromThisBoot: The version was assigned in this boot, so no previous boot can
+    ///   have stored it.
     func contains(_ version: Version, isOwn: Bool) -> Bool? {
         guard let start else { return nil }
         if latest[..<latestCount].contains(version) { return true }
@@ -84,21 +86,21 @@ struct PastVersions: ~Copyable {
 }
 
 extension RecordStore {
-    /// Versions that make room for others are remembered from now on, because other owners and
-    /// coordinators will ask. Up to `start` they may have been here in an earlier life.
+    /// Starts recording replaced versions, which other replicas and coordinators may query.
+    /// Versions up to `start` may have been stored in a previous boot.
     package mutating func rememberPast(after start: HybridClock) { past.begin(after: start) }
 
-    /// False for a node that has always been alone.
+    /// Whether replaced versions are recorded. False on a node that has never had peers.
     package var remembersPast: Bool { past.hasBegun }
 
-    /// The version of an operation came when something newer was here already. It took effect all
-    /// the same, just before that, because nothing older had come in since it was promised.
+    /// Records the version of an atomic command that arrived after a newer one. The command still
+    /// counts as applied just before the newer write, because its promise kept older writes out.
     package mutating func noteOvertaken(_ version: Version) { past.note(version) }
 
-    /// Whether this version was stored here and made room for a newer one, or went; nil when that
-    /// is forgotten.
+    /// Returns whether the version was once stored here and then replaced or removed; nil if that
+    /// is no longer known.
     ///
-    /// - Parameter isOwn: this life of the node has stamped it.
+    /// - Parameter isFromThisBoot: This node assigned the version in its current boot.
     package func held(_ version: Version, isOwn: Bool = false) -> Bool? {
         past.contains(version, isOwn: isOwn)
     }

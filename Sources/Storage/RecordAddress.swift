@@ -1,5 +1,5 @@
-/// Where a record lies: segment number in the upper 23 of 47 bits, then its offset in units of
-/// eight bytes. Segment 0 does not exist, so no address is zero.
+/// The 47-bit location of a record in the log: a 23-bit segment number, then a 24-bit offset in
+/// units of eight bytes. Segment 0 does not exist, so no address is zero.
 struct RecordAddress: Hashable {
     let bits: UInt64
 
@@ -8,7 +8,7 @@ struct RecordAddress: Hashable {
 
     init(segment: Int, offset: Int) { bits = UInt64(segment) << 24 | UInt64(offset >> 3) }
 
-    /// From a slot of the key index, whose upper 17 bits are something else.
+    /// Extracts the address from a key index slot, discarding the fingerprint and accessed bit.
     @inline(__always)
     init(slot: UInt64) { bits = slot & Self.mask }
 
@@ -16,11 +16,13 @@ struct RecordAddress: Hashable {
     var offset: Int { Int(bits & 0xff_ffff) << 3 }
 }
 
-/// The first byte of each segment by its number: all that a look-up needs to know of segments.
+/// The base address of each segment, indexed by segment number. A lookup needs no other segment
+/// state.
 struct SegmentBases {
     let pointers: UnsafeMutablePointer<UnsafeMutableRawPointer?>
 
-    /// The caller knows that the segment exists, as it does for whatever the index points at.
+    /// Returns a pointer to the record. The segment must exist, which holds for every address in
+    /// the index.
     @inline(__always)
     func pointer(_ address: RecordAddress) -> UnsafeMutableRawPointer {
         pointers[address.segment].unsafelyUnwrapped + address.offset

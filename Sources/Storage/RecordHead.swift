@@ -1,37 +1,37 @@
 import CLinux
 import GrepvineDistCore
 
-/// The head of a cold record: header and key as they are, and where the whole record lies. It stays
-/// in memory, so that only who wants the value waits for the disk.
+/// Stubs of spilled records. A stub holds the record's header, key and expiry, and the location of
+/// the full record on disk. It stays in memory, so only reads of the value wait for the disk.
 extension RecordView {
-    /// Only the head is here.
+    /// Whether this is the in-memory stub of a record that was spilled to disk.
     @inline(__always)
     var isHead: Bool { flags & RecordLayout.isHead != 0 }
 
-    /// The whole record of a head.
+    /// The full record that this stub points at.
     var cold: RecordView {
         let bits = start.loadUnaligned(fromByteOffset: headEnd - 16, as: UInt.self)
         return RecordView(start: UnsafeRawPointer(bitPattern: bits).unsafelyUnwrapped)
     }
 
-    /// Where that lies in its store.
+    /// The address of the full record that this stub points at.
     var coldAddress: RecordAddress {
         RecordAddress(slot: start.loadUnaligned(fromByteOffset: headEnd - 8, as: UInt64.self))
     }
 
-    /// Lets the disk begin to read a cold record, and returns at once.
+    /// Starts reading a spilled record from disk and returns immediately.
     package func fetch() { if isHead { grepvine_prefetch_pages(cold.start, size) } }
 
-    /// Bytes that the record takes where it is.
+    /// The bytes occupied in this segment: the stub size for a stub, otherwise the record size.
     @inline(__always)
     var footprint: Int { isHead ? headSize : size }
 
     private var headEnd: Int { valueStart + 16 }
 
-    /// Bytes that the head of this record takes.
+    /// The size of this record's stub, in bytes.
     var headSize: Int { (headEnd + 7) & ~7 }
 
-    /// Writes the head of this record, which is whole and lies at `address`.
+    /// Writes a stub for this record, which must be a full record stored at `address`.
     func writeHead(at place: UnsafeMutableRawPointer, of address: RecordAddress) {
         place.copyMemory(from: start, byteCount: valueStart)
         place.storeBytes(
@@ -44,13 +44,14 @@ extension RecordView {
             as: UInt32.self)
     }
 
-    /// The checksum is that of the bytes.
+    /// Whether the stored checksum matches the record's bytes.
     var isSound: Bool {
         checksum
             == RecordWriter.checksum(start, valueStart + valueLength)
     }
 
-    /// A delete with the longest value that a header can tell of.
+    /// A tombstone with the maximum value length, returned in place of a record with a corrupt
+    /// header so that a scan skips the rest of the segment.
     nonisolated(unsafe) static let endless: RecordView = {
         let place = UnsafeMutableRawBufferPointer.allocate(
             byteCount: RecordLayout.header + 64, alignment: 8)
@@ -65,11 +66,11 @@ extension RecordView {
 
     package var isEndless: Bool { start == Self.endless.start }
 
-    /// A head's own bytes are those that were written.
+    /// Whether the stub's own checksum matches its bytes.
     var isSoundHead: Bool { checksum == RecordWriter.checksum(start, headEnd) }
 
-    /// What has only been in memory is trusted here; what comes from the disk is checked, and must
-    /// be the record that the head was made of.
+    /// Whether the full record is intact. Records in memory are trusted; a spilled record must pass
+    /// its checksum and match its stub.
     package var isWholeSound: Bool {
         guard isHead else { return true }
         let whole = cold

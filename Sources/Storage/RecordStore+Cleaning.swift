@@ -1,30 +1,34 @@
 import CLinux
 package import GrepvineDistCore
 
-/// Where the cleaner is: it rewrites one sealed segment at a time.
+/// The state of log compaction, which copies the live records out of one sealed segment at a time.
 struct Cleaner {
-    /// The segment in work and how far it is; 0 for none.
+    /// The number of the segment being compacted; 0 for none. `position` is the scan offset within
+    /// it.
     var victim = 0
     var position = 0
-    /// Bytes of segments that merges have earned the cleaner to walk.
+    /// The compaction work that merges have accrued, in segment bytes.
     var debt = 0
-    /// How far a victim on the disk has been read into the page cache.
+    /// The offset up to which a cold victim segment is known to be in the page cache.
     var readUpTo = 0
     var copiedBytes: UInt64 = 0
-    /// The last wall time that the store was told.
+    /// The latest wall-clock time passed to the store, used to detect expired values.
     var now = WallTime(milliseconds: .min)
 
-    /// Bytes to walk per byte appended. A victim is at least a quarter dead, so four keep up.
+    /// Bytes to scan per byte appended. A victim segment is at least a quarter dead, so a ratio of
+    /// four is enough to keep up.
     static let pace = 5
-    /// Close to the memory limit victims are fuller.
+    /// The scan ratio near the memory limit, where victim segments hold less dead data.
     static let hurry = 12
-    /// Walking in batches is cheaper than record by record, and still some microseconds.
+    /// The work to accrue before compacting. A batch is cheaper than single records and still takes
+    /// only microseconds.
     static let batch = 16 << 10
-    /// Bytes that are walked before any of them is moved.
+    /// The number of bytes scanned and prefetched before any of their records is moved.
     static let groupBytes = 4 << 10
-    /// Bytes of a victim on the disk that are looked for at once.
+    /// The number of bytes of a cold victim segment that are checked for page cache residency at
+    /// once.
     static let readAtOnce = 256 << 10
-    /// How far ahead of its walk it fetches, past the end of a page of memory as well.
+    /// How many bytes ahead of the scan to prefetch, including across page boundaries.
     static let lookAhead = 1 << 10
 
     mutating func restart() {
@@ -33,13 +37,13 @@ struct Cleaner {
     }
 }
 
-/// Records next to one another that something is about to happen to: where they are, and where the
-/// index has them.
+/// A batch of live records from one segment, with their addresses and key hashes, to be compacted,
+/// evicted or spilled.
 struct RecordGroup {
     static let capacity = 32
 
     private(set) var count = 0
-    /// The first byte behind them.
+    /// The offset just past the last record scanned.
     fileprivate(set) var end: Int
     private var records = InlineArray<32, (from: RecordAddress, hash: KeyHash)>(
         repeating: (RecordAddress(slot: 0), KeyHash(bits: 0)))
@@ -52,17 +56,19 @@ struct RecordGroup {
         count += 1
     }
 
-    /// Mutating, because the compiler would copy the whole group for each element otherwise.
+    /// The getter is mutating because the compiler would otherwise copy the entire group on each
+    /// access.
     subscript(number: Int) -> (from: RecordAddress, hash: KeyHash) {
         @inline(__always) mutating get { records[number] }
     }
 }
 
 extension RecordStore {
-    /// Rewrites sealed segments with much dead data, walking about `bytes` bytes of them, and lets
-    /// expired values shrink to tombstones. Merges do as much as they need by themselves; called
-    /// now and then, this gives back most of the rest, unless each byte that moves is also written
-    /// to a disk. Returns the bytes walked: 0 when all is clean.
+    /// Compacts sealed segments with a high share of dead data, scanning about `bytes` bytes, and
+    /// converts expired values to tombstones. Merges already do the compaction that they need;
+    /// periodic calls reclaim most of the remaining dead space, except in a persistent store, where
+    /// every byte moved is also written to disk. Returns the bytes scanned, or 0 if there was
+    /// nothing to do.
     @discardableResult
     package mutating func clean(budget bytes: Int, now: WallTime) -> Int {
         cleaner.now = now
@@ -70,10 +76,11 @@ extension RecordStore {
         return clean(bytes, allowance: keeper == nil ? least : deadAllowance)
     }
 
-    /// Called some times a second: a spare segment that nobody needs for long is given back.
+    /// Releases the spare segment if it has been unused for a while. Call several times per second.
     package mutating func tendSpare() { segments.tendSpare() }
 
-    /// Memory that may be dead before merges start the cleaner: a quarter, less close to the limit.
+    /// The dead bytes tolerated before merges trigger compaction: a quarter of the sealed bytes, or
+    /// less near the memory limit.
     private var deadAllowance: Int {
         let quarter = segments.sealedBytes / 4
         guard let limit = configuration.memoryLimit else { return quarter }
@@ -82,12 +89,12 @@ extension RecordStore {
         return min(quarter, max(segments.sealedBytes / 16, free))
     }
 
-    /// The segment to rewrite next; nil when there is little to gain.
+    /// Returns the next segment to compact; nil if there is too little to reclaim.
     private func nextToClean(_ allowance: Int) -> Int? {
         if isDirty(allowance), let victim = segments.deadest(but: evictionVictim, isCold: false) {
             return victim
         }
-        // What is left of it comes into memory first.
+        // Compacting a cold segment loads its live records into memory first.
         return isColdDirty ? segments.deadest(but: 0, isCold: true) : nil
     }
 
@@ -104,7 +111,7 @@ extension RecordStore {
             || segments.sealedDeadBytes - aside.bytes > allowance
     }
 
-    /// A merge pays for the garbage that it makes.
+    /// Performs compaction work in proportion to the size of a merged or removed record.
     mutating func cleanInProportion(to size: Int) {
         guard cleaner.victim != 0 || isDirty(deadAllowance) || isColdDirty else {
             cleaner.debt = 0
@@ -117,7 +124,7 @@ extension RecordStore {
         clean(debt, allowance: deadAllowance)
     }
 
-    /// A refused merge makes room for the next one.
+    /// Compacts aggressively after a merge was rejected, so that the next one may succeed.
     mutating func cleanUnderPressure(for size: Int) {
         clean(max(16 * Cleaner.batch, 4 * size), allowance: segments.sealedBytes / 16)
     }
@@ -136,8 +143,8 @@ extension RecordStore {
         return walked
     }
 
-    /// The next few records of a segment that the index points at, in loops that each fetch what
-    /// the next one reads.
+    /// Collects the next few live records of a segment and prefetches their index entries in
+    /// stages.
     @inline(__always)
     func group(in number: Int, from start: Int) -> RecordGroup {
         let tail = segments.states[number].tail
@@ -159,7 +166,8 @@ extension RecordStore {
         return group
     }
 
-    /// Moves the next few records of the victim. Returns the bytes walked; nil without memory.
+    /// Moves the next group of live records out of the victim segment. Returns the bytes scanned;
+    /// nil if space ran out or a disk read is pending.
     private mutating func cleanGroup() -> Int? {
         let (victim, start) = (cleaner.victim, cleaner.position)
         guard !segments.states[victim].isCold else { return cleanFromDisk() }
@@ -175,18 +183,20 @@ extension RecordStore {
         return group.end - start
     }
 
-    /// The last move out of a segment frees it, and with it the cleaner.
+    /// Moves one live record, or converts it to a tombstone if it has expired. Moving a segment's
+    /// last live record frees the segment and clears the compactor's victim.
     private mutating func move(
         _ record: RecordView, _ from: RecordAddress, _ hash: KeyHash
     ) -> Bool {
         guard let slot = index.slot(at: from, hash) else {
-            preconditionFailure("a record that is not dead is not in the index")
+            preconditionFailure("live record is missing from the key index")
         }
         if record.isExpiring, record.isExpired(at: cleaner.now) { return bury(record, slot) }
         return move(record, slot, to: segments.states[from.segment].queue)
     }
 
-    /// Copies what lies in memory for a record, and points its slot there.
+    /// Copies a record or stub to the open segment of `queue` and updates its index slot. Returns
+    /// false if there is no space.
     mutating func move(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: RecordQueue
     ) -> Bool {
@@ -200,8 +210,8 @@ extension RecordStore {
         return true
     }
 
-    /// Rewrites an expired value as a tombstone of the same version and expiry. The digest, which
-    /// knows keys and versions alone, stays.
+    /// Rewrites an expired value as a tombstone with the same version and expiry. The partition
+    /// digest covers only keys and versions, so it does not change.
     mutating func bury(_ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>) -> Bool {
         let source = RecordWriter.Source(
             key: record.key, version: record.version, kind: .tombstone, expiry: record.expiry,
@@ -219,7 +229,8 @@ extension RecordStore {
         return true
     }
 
-    /// A record that the index pointed at is over, on the disk as well.
+    /// Marks a record that has left the index as dead. For a stub, the full record on disk is
+    /// marked too.
     mutating func giveUp(_ record: RecordView, at address: RecordAddress) {
         let size = record.footprint
         if record.isHead { markDead(record.coldAddress, record.size) }

@@ -1,13 +1,13 @@
 package import GrepvineDistCore
 
-/// Data larger than memory: of what nobody has read for a while only keys stay, and the values lie
-/// where the keeper of the segments has them anyway. Which ones, decides the same walk that lets go
-/// of values when there is no keeper (E1).
+/// Spilling to disk, for data sets larger than memory. A record that has not been read recently is
+/// replaced in memory by a stub, and its value is read from the write-ahead log. Records are chosen
+/// by the same scan that evicts values when spilling is off (E1).
 extension RecordStore {
-    /// Looks at the next few records of the victim, and leaves it to the disk after the last one.
-    /// Returns the bytes looked at; nil when it cannot go on now.
+    /// Processes the next group of records in the eviction victim, and spills the segment after its
+    /// last record. Returns the bytes scanned; nil if the scan cannot continue now.
     ///
-    /// - Parameter anything: time presses, so that also what was read goes.
+    /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
     mutating func coolGroup(anything: Bool) -> Int? {
         let (victim, start) = (evictor.victim, evictor.position)
         var group = group(in: victim, from: start)
@@ -27,12 +27,13 @@ extension RecordStore {
         return max(1, group.end - start)
     }
 
-    /// Deletes stay in memory, and so does what takes no more room there than its head.
+    /// Replaces one record with a stub, or moves it to another segment if it must stay in memory:
+    /// it was read recently, is a tombstone, or is no larger than its stub.
     private mutating func cool(
         _ from: RecordAddress, _ hash: KeyHash, _ anything: Bool
     ) -> Bool {
         guard let slot = index.slot(at: from, hash) else {
-            preconditionFailure("a record that is not dead is not in the index")
+            preconditionFailure("live record is missing from the key index")
         }
         let record = segments.bases.record(from)
         if record.isExpiring, record.isExpired(at: cleaner.now) { return bury(record, slot) }
@@ -55,8 +56,8 @@ extension RecordStore {
         return head
     }
 
-    /// Brings the next record of the cleaner's victim back into memory. Returns the bytes that it
-    /// read; nil when there is no memory.
+    /// Compacts the next record of a cold victim segment by loading it into memory if it is live.
+    /// Returns the bytes read; nil if space ran out or a disk read is pending.
     mutating func cleanFromDisk() -> Int? {
         guard isVictimThere() else { return nil }
         let start = RecordAddress(segment: cleaner.victim, offset: cleaner.position)
@@ -65,15 +66,15 @@ extension RecordStore {
         let size = record.size
         if !segments.states[start.segment].dead.contains(start.offset) {
             guard let slot = index.slot(of: record.key, index.hash(of: record), segments.bases)
-            else { preconditionFailure("a cold record that is not dead has no head") }
+            else { preconditionFailure("live cold record has no stub in the key index") }
             guard warm(slot) else { return nil }
         }
         cleaner.position += size
         return size
     }
 
-    /// The system has what comes next in its memory. Otherwise the disk begins to read it, and the
-    /// cleaner goes on some other time.
+    /// Returns whether the next part of the victim segment is in the page cache. If not, starts
+    /// readahead so that compaction can resume later.
     private mutating func isVictimThere() -> Bool {
         guard cleaner.position >= cleaner.readUpTo else { return true }
         let state = segments.states[cleaner.victim]
@@ -89,7 +90,7 @@ extension RecordStore {
         return true
     }
 
-    /// Brings a cold record back into memory.
+    /// Copies a spilled record back into memory, replacing its stub.
     private mutating func warm(_ slot: UnsafeMutablePointer<UInt64>) -> Bool {
         let head = segments.bases.record(RecordAddress(slot: slot.pointee))
         if head.isExpiring, head.isExpired(at: cleaner.now) { return bury(head, slot) }
@@ -100,8 +101,9 @@ extension RecordStore {
         return true
     }
 
-    /// Something in a segment on the disk is damaged, so that nothing tells where the records
-    /// behind it begin but their heads. What is sound comes back into memory.
+    /// Recovers a cold segment that contains corruption. Record boundaries after the corruption are
+    /// known only from the stubs, so each stub's record is verified and either loaded into memory
+    /// or dropped.
     package mutating func salvage(serial: UInt64) {
         let number = segments.states.firstIndex { $0.isCold && $0.serial == serial }
         if let number { _ = salvage(number) }
@@ -129,27 +131,28 @@ extension RecordStore {
         return size
     }
 
-    /// What is damaged goes, so that the other owners give it back.
+    /// Removes a corrupt record, so that anti-entropy restores it from the other replicas.
     private mutating func dropDamaged(_ address: RecordAddress, _ hash: KeyHash) {
         damagedOnDisk.append(hash.partition)
         remove(address, hash)
     }
 
-    /// Drops a record of which somebody has found that the disk has damaged it.
+    /// Verifies the record of a key that a reader reported as corrupt, and removes it if it is.
     package mutating func dropDamaged(_ key: Key) {
         key.bytes.withUnsafeBytes { _ = load($0, hash(of: $0, partition: Partition(of: key))) }
     }
 
     package var hasDamaged: Bool { !damagedOnDisk.isEmpty }
 
-    /// The partition of each record that was found to be damaged on the disk since the last call.
-    /// It is gone from the store.
+    /// Returns the partition of each record that was found corrupt on disk and removed since the
+    /// last call.
     package mutating func takeDamaged() -> [Partition] {
         defer { damagedOnDisk = [] }
         return damagedOnDisk
     }
 
-    /// The record of a key for somebody who wants its value, too. Nil when that is damaged.
+    /// Returns the record of a key for a caller that will read its value. A spilled record is
+    /// verified first; if it is corrupt, it is removed and the result is nil.
     package mutating func load(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash
     ) -> RecordView? {
@@ -161,7 +164,8 @@ extension RecordStore {
         return nil
     }
 
-    /// Where the index points for a record of an earlier life: to itself, unless it is cold.
+    /// Returns the address to index for a record restored from a previous boot: its own address or,
+    /// in a cold segment, that of a new stub or in-memory copy.
     mutating func place(of record: RecordView, at address: RecordAddress) -> RecordAddress {
         guard segments.states[address.segment].isCold else { return address }
         if !record.gainsByCooling, let copy = segments.append(record.size, to: .small) {
@@ -169,9 +173,9 @@ extension RecordStore {
             markDead(address, record.size)
             return copy
         }
-        // That needs no room on the disk.
+        // A stub needs no disk space, so this works even if the copy above failed.
         if let head = appendHead(of: record, at: address) { return head }
-        fatalError("the system has no memory for the keys of the records on the disk")
+        fatalError("out of memory while loading the keys of records on disk")
     }
 }
 

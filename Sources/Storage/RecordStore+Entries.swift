@@ -1,6 +1,7 @@
 package import GrepvineDistCore
 
-/// One record as two owners compare it: its name in this exchange, its stamp, and where it lies.
+/// A summary of one record for anti-entropy: its salted id in this exchange, its timestamp, and the
+/// key hash that locates it.
 package struct StoreEntry: Hashable, Sendable {
     package let name: UInt64
     package let clock: HybridClock
@@ -8,14 +9,16 @@ package struct StoreEntry: Hashable, Sendable {
 }
 
 extension RecordStore {
-    /// Every record of a partition, in no particular order: one walk over its part of the index.
+    /// Visits every record of a partition in no particular order, in one scan of the partition's
+    /// index.
     package func forEachRecord(in partition: Partition, _ visit: (RecordView) -> Void) {
         index.forEachSlot(in: partition, prefetchingFrom: segments.bases) {
             visit(segments.bases.record(RecordAddress(slot: $0.pointee)))
         }
     }
 
-    /// Appends the records of a partition that are stamped up to `limit`, and sums them up.
+    /// Appends an entry for each record of a partition with a timestamp up to `limit`, and returns
+    /// the digest of those records.
     package func entries(
         of partition: Partition, upTo limit: HybridClock, salt: UInt64,
         into entries: inout [StoreEntry]
@@ -35,7 +38,7 @@ extension RecordStore {
         return digest
     }
 
-    /// The record that an entry stands for, if it is still there.
+    /// Returns the record that an entry describes; nil if it has been replaced or removed.
     package func find(_ entry: StoreEntry, salt: UInt64) -> RecordView? {
         let slot = index.firstSlot(of: entry.hash) { address in
             let record = segments.bases.record(address)
@@ -46,7 +49,7 @@ extension RecordStore {
         return slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
     }
 
-    /// Keys of a partition, with tombstones.
+    /// Returns the number of keys in a partition, including tombstones.
     package func keys(in partition: Partition) -> Int {
         let state = partitions[Int(partition.number)]
         return state.values + state.tombstones
@@ -54,7 +57,7 @@ extension RecordStore {
 }
 
 extension KeyIndex {
-    /// Visits every record that may be that of a hash.
+    /// Visits the address of every record whose slot matches the hash's fingerprint.
     func forEachCandidate(for hash: KeyHash, _ visit: (RecordAddress) -> Void) {
         _ = firstSlot(of: hash) { address in
             visit(address)
@@ -62,9 +65,9 @@ extension KeyIndex {
         }
     }
 
-    /// Every slot in use of a partition. The visitor changes nothing in the index.
+    /// Visits every occupied slot of a partition. The visitor must not modify the index.
     ///
-    /// - Parameter bases: for a visitor that reads the records.
+    /// - Parameter bases: If given, records are prefetched for a visitor that reads them.
     func forEachSlot(
         in partition: Partition, prefetchingFrom bases: SegmentBases? = nil,
         _ visit: (UnsafeMutablePointer<UInt64>) -> Void

@@ -1,26 +1,28 @@
 package import GrepvineDistCore
 
-/// Letting go of values for room (E1). Absence beats nothing, so whoever lets go of a record
-/// remembers how it was stamped: what is as old or older is refused, and readers are told.
+/// Eviction under memory pressure (E1). An absent key loses to every version, so the store records
+/// the timestamp of each evicted record. It rejects writes up to that timestamp and reports the
+/// timestamp to readers.
 extension RecordStore {
-    /// Something went for room, here or at another owner that told of it.
+    /// Whether any value has been evicted, by this node or by another owner that notified it.
     package var hasEvicted: Bool { !evictor.memory.isEmpty }
 
-    /// An earlier life of this store let go of values, nobody knows which: nothing as old comes in.
+    /// Rejects absent keys up to `clock` in all partitions, because a previous boot evicted values
+    /// and their keys are unknown.
     package mutating func noteEvictions(upTo clock: HybridClock) {
         for partition in Partition.all { evictor.memory.raise(partition, to: clock) }
     }
 
-    /// Lets go of what has expired and of what nobody reads while memory is above its mark, looking
-    /// at about `bytes` bytes of segments. Merges do as much as they need by themselves, so this is
-    /// for idle times. Returns the bytes looked at: 0 when there is room.
+    /// Evicts expired and unread values while memory use is above the soft threshold, scanning
+    /// about `bytes` bytes. Merges already evict as much as they need, so this is for idle time.
+    /// Returns the bytes scanned, or 0 if there was nothing to do.
     @discardableResult
     package mutating func evict(budget bytes: Int, now: WallTime) -> Int {
         cleaner.now = now
         return configuration.decides ? evict(bytes, for: 0) : 0
     }
 
-    /// A merge pays for the room that it takes.
+    /// Performs eviction work in proportion to the size of an incoming record.
     mutating func evictInProportion(to size: Int) {
         guard isAbove(evictionMarks.first, with: size) else {
             evictor.debt = 0
@@ -55,7 +57,8 @@ extension RecordStore {
         return walked
     }
 
-    /// The segment in work; 0 for none, also when its last record went.
+    /// The number of the segment being scanned for eviction; 0 if there is none or it has been
+    /// freed.
     var evictionVictim: Int {
         guard evictor.victim != 0 else { return 0 }
         return segments.states[evictor.victim].serial == evictor.serial ? evictor.victim : 0
@@ -64,13 +67,15 @@ extension RecordStore {
     private mutating func chooseVictim() -> Bool {
         guard let victim = segments.nextToEvict() else { return false }
         (evictor.victim, evictor.position) = (victim, 0)
-        // From now on the index points at heads instead of what lies there.
+        // Stop compacting this segment: the index is about to point at stubs instead of its
+        // records.
         if configuration.cools, victim == cleaner.victim { cleaner.victim = 0 }
         evictor.serial = segments.states[victim].serial
         return true
     }
 
-    /// Looks at the next few records of the victim. Returns the bytes looked at.
+    /// Scans the next group of records in the victim segment and evicts the eligible ones. Returns
+    /// the bytes scanned.
     private mutating func evictGroup(anything: Bool) -> Int {
         let (victim, start) = (evictor.victim, evictor.position)
         var group = group(in: victim, from: start)
@@ -89,7 +94,7 @@ extension RecordStore {
         let isExpired = record.hasExpiry && record.expiryMilliseconds <= cleaner.now.milliseconds
         let wasRead = slot.pointee & KeyIndex.touched != 0
         slot.pointee &= ~KeyIndex.touched
-        // A delete stays until all owners have it.
+        // The tombstone of a delete is never evicted: it must stay until all owners have it.
         guard isExpired || !wasRead && !record.isTombstone && !record.contentType.isPiece,
             anything || evictor.leads[hash.tableNumber]
         else { return }
@@ -104,10 +109,10 @@ extension RecordStore {
     }
 }
 
-/// What owners tell one another.
+/// Coordination of evictions between the owners of a partition.
 extension RecordStore {
-    /// Which partitions this node has, about which of them it decides, and whether others must be
-    /// told.
+    /// Sets the partitions that this node owns, those for which it decides evictions, and whether
+    /// it must notify other owners of its decisions.
     package mutating func setEviction(
         owned: [Partition], led: [Partition], tells: Bool
     ) {
@@ -117,7 +122,7 @@ extension RecordStore {
         for partition in led { evictor.leads[Int(partition.number)] = true }
     }
 
-    /// Decisions since the last call, one `EvictionNotice` after the other.
+    /// Returns the eviction decisions since the last call, as concatenated `EvictionNotice`s.
     package mutating func takeDecisions() -> [UInt8] {
         guard !evictor.decisions.isEmpty else { return [] }
         defer { evictor.decisions = [] }
@@ -126,8 +131,9 @@ extension RecordStore {
 
     package var hasDecisions: Bool { !evictor.decisions.isEmpty }
 
-    /// Another owner let go of this version, so no owner keeps it or an older one. A delete stays,
-    /// and what is newer, too. Returns whether something went.
+    /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
+    /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
+    /// removed.
     package mutating func letGo(
         of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version
     ) -> Bool {
@@ -141,7 +147,8 @@ extension RecordStore {
         return true
     }
 
-    /// Up to where records of a key that has no value here may have been let go of; nil for never.
+    /// Returns the highest timestamp at which a key without a value here may have been evicted; nil
+    /// if it never was.
     package func evictionLimit(
         of key: UnsafeRawBufferPointer, _ partition: Partition
     ) -> HybridClock? {
@@ -150,8 +157,9 @@ extension RecordStore {
         return limit.rawValue > 0 ? limit : nil
     }
 
-    /// What the memory of evictions says against a record where there is no value: nothing against
-    /// a delete that all owners must have.
+    /// Returns the eviction timestamp that rules out an incoming record for a key without a value;
+    /// nil if the record may be stored. A delete copied from another owner is always allowed,
+    /// because all owners must have it.
     func evictionLimit(
         _ source: borrowing RecordWriter.Source, _ hash: KeyHash, isCopy: Bool
     ) -> HybridClock? {
@@ -160,13 +168,14 @@ extension RecordStore {
         return source.version.clock <= limit ? limit : nil
     }
 
-    /// A value that is stored now stands for all that is older by itself.
+    /// Removes a key from the eviction history, because its newly stored value supersedes all older
+    /// versions.
     mutating func forgetEviction(of key: UnsafeRawBufferPointer, _ hash: KeyHash) {
         evictor.memory.remove(EvictionMemory.name(of: key), hash.partition)
     }
 }
 
-/// A node that lost its memory learns what others let go of, too.
+/// Transfer of the eviction history to a replica that is recovering its data.
 extension RecordStore {
     package func evictions(
         of partition: Partition
@@ -174,8 +183,9 @@ extension RecordStore {
         (evictor.memory.floor(of: partition), evictor.memory.entries(of: partition))
     }
 
-    /// Takes over what another owner remembers, of which `names` are the keys that it holds, and
-    /// lets go of what that rules out; nil when it holds just what this store does.
+    /// Merges another owner's eviction history for a partition and removes the local records that
+    /// it rules out. `names` holds the key ids that the other owner stores, or is nil if both store
+    /// the same keys.
     package mutating func learnEvictions(
         of partition: Partition, floor: HybridClock,
         _ entries: [(name: UInt64, clock: HybridClock)], holding names: Set<UInt64>?
@@ -203,7 +213,8 @@ extension RecordStore {
 }
 
 extension SegmentTable {
-    /// The oldest sealed segment of the queue that has too much; nil when all are open.
+    /// Returns the oldest sealed segment of the queue that is over its share, or else of the other
+    /// queue; nil if there is no candidate.
     fileprivate func nextToEvict() -> Int? {
         var newBytes = 0
         var oldest: (new: Int?, kept: Int?)
@@ -230,6 +241,6 @@ extension SegmentTable {
 extension RecordView {
     var hasExpiry: Bool { expiryMilliseconds != 0 }
 
-    /// Somebody deleted it; what is only expired did not need that.
+    /// Whether this is the tombstone of an explicit delete rather than of an expired value.
     fileprivate var isDeleted: Bool { isTombstone && !hasExpiry }
 }

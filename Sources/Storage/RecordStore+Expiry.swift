@@ -1,24 +1,25 @@
 package import GrepvineDistCore
 
-/// Where the walk for expired values is.
+/// The state of the incremental scan for expired values.
 struct ExpiryWalk {
-    /// The page to look at next: the first hash that it covers.
+    /// The lowest hash covered by the next index page to scan.
     var cursor: UInt64 = 0
     var expired: UInt64 = 0
-    /// Bytes that merges brought since the last walk.
+    /// Bytes merged since the last call to `expiryBudget`.
     var appended = 0
 
     mutating func restart() { cursor = 0 }
 
     var partition: Int { Int(cursor >> 54) }
 
-    /// Is the walk inside a partition, with its earliest expiry half known?
+    /// Whether the scan is partway through a partition, whose `earliestExpiry` is then only partly
+    /// recomputed.
     var isInside: Bool { cursor & (1 << 54 - 1) != 0 }
 }
 
 extension RecordStore {
-    /// How many records `expire` should look at, so that what has expired and was not noticed never
-    /// takes much of the memory: all of them once while an eighth of it is written.
+    /// Returns how many records `expire` should examine. The budget aims at one full pass per
+    /// eighth of the memory limit written, so that expired values never occupy much memory.
     package mutating func expiryBudget() -> Int {
         defer { expiryWalk.appended = 0 }
         guard let limit = configuration.memoryLimit else { return Self.leastExpiryBudget }
@@ -27,13 +28,14 @@ extension RecordStore {
         return min(Self.mostExpiryBudget, Self.leastExpiryBudget + Int(records))
     }
 
-    /// Looking at a record takes some ten nanoseconds, more when it is in no cache.
+    /// The minimum number of records per scan. Examining one takes tens of nanoseconds, or more on
+    /// a cache miss.
     private static let leastExpiryBudget = 4096
     private static let mostExpiryBudget = 65_536
 
-    /// Turns expired values into tombstones of the same version, looking at about `budget`
-    /// records and going on there next time. Partitions in which nothing can have expired yet
-    /// cost nothing. Returns how many records it looked at.
+    /// Converts expired values to tombstones of the same version, examining about `budget` records
+    /// and resuming there on the next call. Partitions in which nothing can have expired yet are
+    /// skipped. Returns the number of records examined.
     @discardableResult
     package mutating func expire(budget: Int, now: WallTime) -> Int {
         cleaner.now = now
@@ -49,7 +51,7 @@ extension RecordStore {
                     expiryWalk.cursor = UInt64((number + 1) % Partition.count) << 54
                     continue
                 }
-                // Found anew by the walk, and by the merges that happen during it.
+                // Recomputed by this scan and by any merges that happen during it.
                 partitions[number].earliestExpiry = .max
             }
             looked += expirePage(now)

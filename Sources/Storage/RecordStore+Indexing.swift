@@ -1,31 +1,32 @@
-/// How far the indexing of one segment is.
+/// Per-segment activity counters that decide when to build the segment's search index.
 struct IndexingState {
-    /// The tail at the last look, and how many looks have not seen it move since.
+    /// The segment's tail at the previous tick. `idleTicks` counts the ticks since it last moved.
     var lastTail = 0
     var stillLooks = 0
-    /// Looks since it got an index, or since it was new, or much of it was overwritten.
+    /// Ticks since the segment was created, last indexed or last heavily overwritten.
     var looks = 0
-    /// Bytes of records that were overwritten since the last look.
+    /// Bytes overwritten in place since the previous tick.
     var overwritten = 0
-    /// What its index takes, when there was no room for it.
+    /// The size of the last index that was discarded for lack of memory; otherwise 0.
     var missingBytes = 0
 }
 
-/// A segment that should get an index, for another thread to read. It may be freed meanwhile.
+/// A request for another thread to build the search index of a segment. The store may free the
+/// segment in the meantime.
 package struct IndexingOrder: Sendable {
     package let snapshot: SegmentSnapshot
     let number: Int
     let serial: UInt64
 }
 
-/// Which segments get an index for searches, and when.
+/// The policy for which segments get a search index, and when.
 ///
-/// Writing pays nothing for it: whatever has no index is scanned. So a segment is left alone until
-/// it has been quiet for a while, and for good when much of it is dead: under heavy overwriting
-/// segments die before an index would have been of use. An index covers what lay below the tail
-/// when it was made, so the open segment can have one as well; it is replaced as the segment grows.
+/// Indexing adds no cost to writes, because unindexed data is scanned. A segment is indexed only
+/// after it has been idle for a while, and not at all if much of it is dead: under heavy
+/// overwriting, segments are freed before an index pays off. An index covers the records below the
+/// tail at build time, so the open segment can have one too, which is rebuilt as the segment grows.
 extension RecordStore {
-    /// Call about ten times a second: time passes for the segments.
+    /// Updates each segment's activity counters. Call about ten times per second.
     package mutating func lookAtSegments() {
         for number in segments.states.indices where !segments.states[number].isFree {
             let tail = segments.states[number].tail
@@ -39,7 +40,8 @@ extension RecordStore {
         }
     }
 
-    /// The segment with the most to gain, when there is one that needs an index and room for it.
+    /// Returns a job for the segment with the most unindexed bytes; nil if no segment is due or
+    /// there is no memory for its index.
     package func nextToIndex() -> IndexingOrder? {
         var best: (number: Int, gain: Int)?
         for number in segments.states.indices {
@@ -56,7 +58,8 @@ extension RecordStore {
             number: number, serial: state.serial)
     }
 
-    /// Gives a segment its index. False when the segment is gone, or there is no room.
+    /// Attaches a finished index to its segment. Returns false if the segment was freed or the
+    /// index does not fit into memory.
     package mutating func attach(_ index: SearchIndex, to order: IndexingOrder) -> Bool {
         let state =
             segments.states.indices.contains(order.number)
@@ -75,20 +78,23 @@ extension RecordStore {
         return true
     }
 
-    /// Bytes of segments that an index covers.
+    /// The number of segment bytes covered by search indexes.
     var searchIndexedBytes: Int {
         segments.states.reduce(0) { $0 + ($1.searchIndex?.covered ?? 0) }
     }
 
     private static let quietLooks = 10
-    /// An index would be of use for half a minute at least, until a quarter is dead.
+    /// A segment is stable if at most 1/1024 of it is overwritten per tick. At that rate an index
+    /// is useful for about half a minute before a quarter of the segment has changed.
     private static let steadyShare = 1024
-    /// An open segment is not worth an index for less than this.
+    /// The minimum number of unindexed bytes for indexing an idle open segment.
     private static let leastOpen = 64 << 10
-    /// Nor, while it grows, for less than this and a quarter of what is covered.
+    /// The minimum number of unindexed bytes for indexing a segment that is still growing. They
+    /// must also amount to a quarter of the bytes already covered.
     private static let leastGrowing = 1 << 20
 
-    /// Bytes that an index would cover anew; 0 when it is not time.
+    /// Returns the number of additional bytes that a new index would cover; 0 if the segment is not
+    /// due for one.
     private func gain(of state: SegmentState) -> Int {
         let gain = state.tail - (state.searchIndex?.covered ?? 0)
         guard state.hasCopy, gain > 0, state.deadBytes * 4 <= state.tail else { return 0 }
@@ -100,15 +106,15 @@ extension RecordStore {
                 || indexing.looks >= Self.quietLooks
                     && gain >= max(Self.leastGrowing, (state.tail - gain) / 4)
             : isQuiet
-        // With a keeper they lie in files, as long as those can be made.
+        // With spilling enabled, indexes are stored in files if possible and use no memory.
         let guess = configuration.cools ? 0 : state.tail / 5
         let expected = indexing.missingBytes > 0 ? indexing.missingBytes : guess
         let growth = expected - (state.searchIndex?.footprint ?? 0)
         return isDue && hasRoom(forIndexOf: growth) ? gain : 0
     }
 
-    /// Records and indexes share three quarters of the memory limit (`admits`): an index that made
-    /// a write fail, or values go, would be worse than none.
+    /// Returns whether an index of this size fits. Records and indexes share three quarters of the
+    /// memory limit (see `admits`), and an index must not cause a rejected write or an eviction.
     private func hasRoom(forIndexOf bytes: Int) -> Bool {
         guard let limit = configuration.memoryLimit, bytes > 0 else { return true }
         return liveBytes + indexBytes + bytes

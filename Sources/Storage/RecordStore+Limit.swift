@@ -1,14 +1,14 @@
 extension RecordStore {
-    /// May a record of `size` bytes come in? Live data may take three quarters of the memory
-    /// limit, less the indexes; the rest is for dead bytes and for the cleaner to work in. A
-    /// tombstone that replaces something larger always may, for it makes room.
+    /// Returns whether a record of `size` bytes fits under the memory limit. Live data and indexes
+    /// may use three quarters of the limit; the rest is headroom for dead bytes and compaction. A
+    /// tombstone that is no larger than the record it replaces is always admitted.
     func admits(_ size: Int, instead stored: RecordView?, isTombstone: Bool) -> Bool {
         guard let limit = configuration.memoryLimit else { return true }
         let old = stored?.footprint ?? 0
         if isTombstone, old >= size { return true }
         let live = liveBytes + size - old
-        // What was deleted or has expired takes no room from live data until it can go, within
-        // bounds, and deletes go on for a while when nothing else is taken any more.
+        // Up to a bound, tombstones awaiting a purge do not count against live data. Deletes get an
+        // extra reserve, so they still succeed for a while after other writes are rejected.
         let reserve = min(tombstoneBytes, limit / 32) + (isTombstone ? limit / 64 : 0)
         guard live + indexBytes <= capacity + reserve else { return false }
         let mapped = segments.bytesToMap(for: size)
@@ -16,25 +16,29 @@ extension RecordStore {
             || allocatedBytes + mapped + configuration.effectiveSegmentSize <= limit
     }
 
-    /// Bytes of live records and indexes, and how many of them there may be; nil without a limit.
+    /// The bytes used by live records and indexes.
     package var usedBytes: Int { liveBytes + indexBytes }
+    /// The limit of `usedBytes`; nil if the store has no memory limit.
     package var room: Int? { configuration.memoryLimit == nil ? nil : capacity }
 
-    /// An owner that merges last is refused nothing when the others had no room before: it is as
-    /// full as they are.
+    /// Whether usage is within 1/64 of capacity. Rejected merges are not a reliable signal: an
+    /// owner that merges last sees none if the other owners have already rejected the write, yet it
+    /// is just as full.
     package var isFull: Bool { usedBytes >= capacity - capacity / 64 }
 
-    /// What records and indexes may take; without bound without a limit.
+    /// The bytes that live records and indexes may use; `Int.max` without a memory limit.
     var capacity: Int { configuration.memoryLimit.map { $0 / 4 * 3 } ?? .max }
 
-    /// The eviction lets go of what this node decides about above the first mark, and of anything
-    /// above the second: then whoever decides about the rest has let it wait too long.
+    /// The memory use at which eviction starts. Above `soft`, this node evicts from the partitions
+    /// for which it decides. Above `hard`, it evicts from any partition, because the deciding owner
+    /// has fallen behind.
     var evictionMarks: (first: Int, second: Int) {
         guard let limit = configuration.memoryLimit else { return (.max, .max) }
         return (capacity - limit / 16, capacity - limit / 32)
     }
 
-    /// Time for the cleaner to hurry: fewer than four segments are left below the limit.
+    /// Whether fewer than four segments fit below the memory limit, in which case compaction speeds
+    /// up.
     package var isNearLimit: Bool {
         guard let limit = configuration.memoryLimit else { return false }
         return allocatedBytes + 4 * configuration.effectiveSegmentSize > limit

@@ -1,10 +1,12 @@
 package import GrepvineDistCore
 
 extension RecordStore {
-    /// The one door (W1): stores the record if its version is above the stored one. With
-    /// `expected`, also the stored version must not be above that one. An absent key is below
-    /// every version. The bytes may be those of a record that `find` returned, unless the store
-    /// evicts.
+    /// Stores a record if its version is higher than the stored one (last writer wins). Every write
+    /// enters the store through a merge (W1).
+    ///
+    /// If `expected` is given, the stored version must also not be higher than it. An absent key is
+    /// lower than every version. The bytes may come from a record that `find` returned, unless the
+    /// store evicts.
     package mutating func merge(
         key: UnsafeRawBufferPointer, hash: KeyHash, version: Version, kind: RecordKind = .value,
         expiry: WallTime? = nil, contentType: ContentType = .bytes,
@@ -18,8 +20,9 @@ extension RecordStore {
             hash, expected, isCopy: false)
     }
 
-    /// Merges a record that arrived as bytes and was validated. A copy of what another owner holds
-    /// may be a delete that is older than what went for room: all owners must have it.
+    /// Merges an encoded record that has been validated. `isCopy` marks a record copied from
+    /// another owner; such a delete is accepted even if it is older than an eviction, because all
+    /// owners must have it.
     package mutating func merge(
         _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
         isCopy: Bool = false
@@ -38,8 +41,8 @@ extension RecordStore {
         if let version = stored?.version {
             if version == source.version {
                 if stored.map(source.isSameValue(as:)) == false { return .differing }
-                // An older delete than what went came as a copy, for other owners, and promises
-                // its writer nothing.
+                // The stored tombstone may be a copy that is older than an eviction. It is held
+                // only for the other owners and must not count as an ack for its writer.
                 if source.kind == .tombstone,
                     let limit = evictionLimit(source, hash, isCopy: isCopy)
                 {
@@ -79,7 +82,8 @@ extension RecordStore {
         return .accepted
     }
 
-    /// A refused merge makes room for the next one.
+    /// Returns whether the record fits under the memory limit. If not, counts the rejection and
+    /// compacts so that the next merge may succeed.
     private mutating func hasRoom(
         for source: RecordWriter.Source, _ size: Int, instead stored: RecordView?
     ) -> Bool {
@@ -89,8 +93,9 @@ extension RecordStore {
         return false
     }
 
-    /// Forgets a key if its record still has this version: an eviction, or a tombstone that a
-    /// fence has passed. Returns whether it did.
+    /// Removes a key without leaving a tombstone if its record still has this version, for example
+    /// on eviction or for a tombstone behind the purge horizon. Returns whether the key was
+    /// removed.
     package mutating func remove(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, ifVersion version: Version
     ) -> Bool {
@@ -108,7 +113,7 @@ extension RecordStore {
         return true
     }
 
-    /// Points a slot at the new place of its key, and gives up the old one.
+    /// Points a slot at the key's new record and marks the old record dead.
     mutating func replace(
         _ slot: UnsafeMutablePointer<UInt64>, _ record: RecordView, by address: RecordAddress
     ) {
@@ -117,7 +122,7 @@ extension RecordStore {
         giveUp(record, at: old)
     }
 
-    /// Keeps digest and counters in step, in O(1).
+    /// Updates the partition digest and counters for a new record, in O(1).
     mutating func count(_ source: RecordWriter.Source, instead stored: RecordView?) {
         let number = Int(source.partition.number)
         if let stored {
@@ -171,7 +176,7 @@ extension RecordStore {
         }
     }
 
-    /// The first byte of keys of databases other than 0.
+    /// The first byte of every key in a database other than 0.
     private static let otherDatabase = UInt8(ascii: "@")
 
     private mutating func count(
@@ -186,22 +191,23 @@ extension RecordStore {
 }
 
 extension RecordWriter.Source {
-    /// Both are plain values of one size that never expire: no counter changes between them.
+    /// Returns whether both records are plain byte values of equal size without expiry, so that
+    /// replacing one with the other changes no counter.
     @inline(__always)
     fileprivate func countsLike(_ stored: RecordView) -> Bool {
         kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
             && !stored.isTombstone && !stored.isExpiring && stored.size == size
     }
 
-    /// Whether a record of the same version holds what this one does. An expired value that shrank
-    /// to a tombstone still does.
+    /// Returns whether a stored record of the same version has the same content. An expired value
+    /// and the tombstone it was converted to count as equal.
     fileprivate func isSameValue(as stored: RecordView) -> Bool {
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
         guard stored.contentType == contentType, stored.valueLength == value.count else {
             return false
         }
-        // Not worth waiting for the disk.
+        // A spilled value is assumed to be equal, to avoid a disk read.
         return stored.isHead || stored.hasValue(value)
     }
 

@@ -1,9 +1,10 @@
 import GrepvineDistCore
 
-/// A record that takes exactly the room of the one that it replaces is written over it
-/// (docs/decisions/0045): nothing dies, so there is nothing to clean.
+/// In-place updates (decision 0045). A record of exactly the same size as its predecessor
+/// overwrites it, which leaves no dead bytes to compact.
 extension RecordStore {
-    /// False when the record needs a new place; then nothing has happened.
+    /// Overwrites the stored record in place if that is safe. Returns false, with nothing changed,
+    /// if the record must be appended instead.
     mutating func overwrite(
         _ slot: UnsafeMutablePointer<UInt64>, _ stored: RecordView,
         with source: RecordWriter.Source, _ size: Int
@@ -16,14 +17,14 @@ extension RecordStore {
         past.note(stored.version)
         count(source, instead: stored)
         RecordWriter.write(source, at: segments.bases.pointer(address))
-        // As new as what is appended, for the eviction.
+        // Mark the record as accessed, so that eviction treats it as recently written.
         if configuration.decides { slot.pointee |= KeyIndex.touched }
         return true
     }
 }
 
 extension RecordView {
-    /// The bytes are part of this record.
+    /// Returns whether the buffer starts inside this record.
     fileprivate func holds(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let first = bytes.baseAddress else { return false }
         return first >= start && first < start + size

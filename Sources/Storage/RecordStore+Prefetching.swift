@@ -1,12 +1,12 @@
 import CLinux
 package import GrepvineDistCore
 
-/// Hides the latency of memory from a batch of keys. A look-up reads four things, each of which
-/// tells where the next one is: the partition's table, its directory, a line of slots, the record.
+/// Software prefetching that hides memory latency for a batch of keys. A lookup makes four
+/// dependent loads: the partition's index, its directory entry, a line of slots and the record.
 extension RecordStore {
-    /// A key that will be needed soon.
+    /// A key that is about to be accessed, and the kind of access.
     package struct Prefetch {
-        /// What will be done with the record: its version or its value read, or all replaced.
+        /// The kind of access: reading the version, reading the value, or replacing the record.
         package enum Use { case version, value, write }
 
         package let hash: KeyHash
@@ -18,11 +18,11 @@ extension RecordStore {
         }
     }
 
-    /// Fetches all that a short batch will need.
+    /// Prefetches everything that a short batch will access.
     package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>) { prefetch { _ in batch } }
 
-    /// Fetches a batch of any length while it is worked on: call it before each item is needed.
-    /// Each of the four steps runs one group of items ahead of the next.
+    /// Prefetches a batch of any length as it is processed; call this before each item. The four
+    /// loads are pipelined, each one group of items ahead of the next.
     package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>, before position: Int) {
         let group = 8
         guard position % group == 0 else { return }
@@ -32,7 +32,9 @@ extension RecordStore {
         }
     }
 
-    /// - Parameter items: for whom to take a step; the first step is 4, the last one 1.
+    /// Runs the four prefetch stages.
+    ///
+    /// - Parameter items: Returns the items for a stage, numbered from 4 (first) down to 1 (last).
     @inline(__always)
     private func prefetch(_ items: (Int) -> UnsafeBufferPointer<Prefetch>) {
         for item in items(4) { grepvine_prefetch(index.tables + item.hash.tableNumber) }
@@ -47,7 +49,7 @@ extension RecordStore {
         }
     }
 
-    /// A digest may lie across two cache lines.
+    /// Prefetches both ends of the partition's digest, which may span two cache lines.
     @inline(__always)
     private func prefetchDigest(_ hash: KeyHash) {
         let digest = UnsafeRawPointer(partitions + hash.tableNumber)

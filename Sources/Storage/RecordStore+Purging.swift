@@ -1,8 +1,9 @@
 package import GrepvineDistCore
 
 extension RecordView {
-    /// A tombstone, or a value past its expiry, that a stable fence has passed. A pure function of
-    /// the record and the fence, so that all owners leave out the same (A3, T4).
+    /// Returns whether this is a tombstone or expired value behind the stable purge horizon. The
+    /// result depends only on the record and the horizon, so all owners exclude the same records
+    /// (A3, T4).
     package func isPurgeable(behind stable: HybridClock) -> Bool {
         guard clock <= stable else { return false }
         let expiry = expiryMilliseconds
@@ -12,14 +13,16 @@ extension RecordView {
 }
 
 extension HybridClock {
-    /// The lowest fence behind which a tombstone of this stamp and expiry may go.
+    /// Returns the lowest purge horizon at which a tombstone with this timestamp and expiry can be
+    /// purged.
     static func purging(_ clock: HybridClock, _ expiry: Int64) -> HybridClock {
         max(clock, HybridClock(WallTime(milliseconds: expiry)))
     }
 }
 
 extension RecordStore {
-    /// Removes what a stable fence has passed from store and digest, and says how many.
+    /// Removes the tombstones and expired values behind the stable purge horizon from the store and
+    /// the digest. Returns the number removed.
     package mutating func purge(_ partition: Partition, behind stable: HybridClock) -> Int {
         let number = Int(partition.number)
         guard partitions[number].tombstones > 0 || partitions[number].expiring > 0 else {
@@ -39,18 +42,21 @@ extension RecordStore {
         return count
     }
 
-    /// Removes everything that is stamped up to `limit`: it may have been deleted elsewhere.
+    /// Removes all records with timestamps up to `limit`, because they may have been deleted on
+    /// other replicas. Returns the number removed.
     package mutating func forget(_ partition: Partition, upTo limit: HybridClock) -> Int {
         removeAll(in: partition) { $0.clock <= limit }
     }
 
-    /// No tombstone of the partition can be purged behind an earlier fence; nil without any.
+    /// Returns a lower bound on the horizon at which any tombstone of the partition can be purged;
+    /// nil if it has no tombstones.
     package func earliestPurge(in partition: Partition) -> HybridClock? {
         let state = partitions[Int(partition.number)]
         return state.tombstones > 0 ? HybridClock(rawValue: state.earliestPurge) : nil
     }
 
-    /// The digest of the records stamped up to `limit`: one walk over the partition.
+    /// Computes the digest of the records with timestamps up to `limit`, in one scan of the
+    /// partition.
     package func digest(
         of partition: Partition, upTo limit: HybridClock
     ) -> PartitionDigest {
@@ -75,7 +81,7 @@ extension RecordStore {
         return gone.count
     }
 
-    /// Takes out a record that the index points at.
+    /// Removes the record at `address` if the index still points at it.
     mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
         guard let slot = index.slot(at: address, hash) else { return }
         let record = segments.bases.record(address)

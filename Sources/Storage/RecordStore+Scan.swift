@@ -1,7 +1,8 @@
 package import GrepvineDistCore
 
 extension KeyIndex {
-    /// The page that covers the hash `bits`, and the first hash past it; nil at the very end.
+    /// Returns the page that covers the hash `bits`, and the first hash after that page (nil at the
+    /// end of the hash space).
     func pageRange(at bits: UInt64) -> (page: IndexPage, next: UInt64?) {
         let page = page(KeyHash(bits: bits))
         let span: UInt64 = 1 << (54 - UInt64(page.depth))
@@ -11,18 +12,20 @@ extension KeyIndex {
 }
 
 extension RecordStore {
-    /// Visits records in hash order, page by page, until at least `limit` were seen or `visit`
-    /// answers false, and returns the cursor to go on with: nil at the end, 0 to start.
+    /// Visits records in hash order, page by page, until at least `limit` have been visited or
+    /// `visit` returns false. Start with cursor 0; the result is the next cursor, or nil at the
+    /// end.
     ///
-    /// A record that is there from the first call to the last is visited exactly once, whatever
-    /// else comes, goes and moves: hashes do not change, and a cursor is a hash. Cursors belong to
-    /// this store alone. Should `visit` answer false among equal hashes, it still gets the others.
+    /// A record that exists throughout the scan is visited exactly once, regardless of other writes
+    /// and compaction, because the cursor is a hash and hashes never change. A cursor is valid only
+    /// for this store. If `visit` returns false, it is still called for the remaining records with
+    /// the same hash.
     package func scan(
         from cursor: UInt64 = 0, in partition: Partition? = nil, limit: Int = .max,
         _ visit: (RecordView) -> Bool
     ) -> UInt64? {
         let first = UInt64(partition?.number ?? 0) << 54
-        // Nil stands for 2⁶⁴.
+        // The exclusive end of the hash range; nil represents 2⁶⁴.
         let end = partition.flatMap { $0.number == 1023 ? nil : first + 1 << 54 }
         var position = max(cursor, first)
         var seen = 0

@@ -1,18 +1,19 @@
 package import GrepvineDistCore
 
-/// What looking at every byte of a partition found.
+/// The result of scrubbing one partition.
 package struct ScrubOutcome: Hashable, Sendable {
     package var records = 0
-    /// The digest or a count that merges keep was not that of the records, and is now.
+    /// Whether the incrementally maintained digest or counters disagreed with the records and were
+    /// corrected.
     package var isMiscounted = false
-    /// Records whose bytes do not match their checksum. They are gone from the store, so that the
-    /// other owners give them back.
+    /// The number of records that failed validation. Those with a usable header are removed, so
+    /// that anti-entropy restores them from the other replicas.
     package var damaged = 0
 }
 
 extension RecordStore {
-    /// Sums a partition up anew from its stored bytes, checks every checksum, and puts right what
-    /// is wrong (A3). One walk; nothing else happens in between.
+    /// Verifies the checksums of a partition's records, recomputes its digest and counters, and
+    /// corrects any mismatch (A3). The scrub runs to completion with no writes in between.
     package mutating func scrub(_ partition: Partition) -> ScrubOutcome {
         var outcome = ScrubOutcome()
         dropDamaged(in: partition, &outcome)
@@ -45,8 +46,8 @@ extension RecordStore {
                 RecordView.validated(bytes, checkingCRC: true) == nil
             else { return }
             outcome.damaged += 1
-            // Without a sound header nothing in it can be trusted, least of all its length: then
-            // it is only counted.
+            // If the header is invalid, no field can be trusted, least of all the length, so the
+            // record is only counted.
             guard let record = RecordView.validated(bytes, checkingCRC: false),
                 record.partition == partition
             else { return }
@@ -64,7 +65,7 @@ extension SegmentTable {
         return record.footprint <= room(at: address).count && record.isSoundHead
     }
 
-    /// From an address up to the last byte of its segment that was written.
+    /// Returns the bytes from an address to the tail of its segment.
     func room(at address: RecordAddress) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
             start: bases.pointer(address), count: states[address.segment].tail - address.offset)
@@ -72,7 +73,8 @@ extension SegmentTable {
 }
 
 extension PartitionState {
-    /// Earliest expiries may be lower than the truth.
+    /// Compares the digest and counters. `earliestExpiry` and `earliestPurge` are only lower bounds
+    /// and are ignored.
     fileprivate func agrees(with other: PartitionState) -> Bool {
         digest == other.digest && values == other.values && tombstones == other.tombstones
             && tombstoneBytes == other.tombstoneBytes && expiring == other.expiring

@@ -1,30 +1,31 @@
 package import GrepvineDistCore
 
-/// One node's memory: versioned records in append-only segments behind a key index (design 12).
+/// A node's log-structured record store: versioned records in append-only segments, located through
+/// a hash index.
 ///
-/// It belongs to one thread. Others read `snapshot()`s. Nothing in it waits, and no call costs more
-/// than its own record, one index page and an amount of cleaning in proportion.
+/// The store is confined to one thread; other threads read from `snapshot()`. No call blocks, and a
+/// single-key call costs at most its own record, one index page and a proportional amount of
+/// compaction.
 ///
-/// `@unchecked Sendable`: it owns its memory alone and cannot be copied, so whoever holds it is the
-/// only one who does.
+/// `@unchecked Sendable`: the store is the sole owner of its memory and is noncopyable.
 package struct RecordStore: ~Copyable, @unchecked Sendable {
     package let configuration: StoreConfiguration
     var index: KeyIndex
     var segments: SegmentTable
     let partitions: UnsafeMutablePointer<PartitionState>
     var totals = PartitionState()
-    /// Sizes of the databases other than 0, by number.
+    /// The key counts of databases other than 0, by database number.
     package internal(set) var databases: [Int: DatabaseSize] = [:]
     var cleaner = Cleaner()
     var expiryWalk = ExpiryWalk()
     var evictor: Evictor
     var past = PastVersions()
-    /// Pieces of lists that have come since somebody asked, some of them twice.
+    /// The keys of chunks stored since the last `takeNewChunks`. May contain duplicates.
     var newPieces: [Key] = []
     package var keyEvents = KeyEvents()
-    /// Records whose bytes on the disk were not those that had been written there.
+    /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
     var damagedOnDisk: [Partition] = []
-    /// Records that found no room, however often each was brought.
+    /// The number of merges rejected at the memory limit, counting each retry.
     package internal(set) var refusals: UInt64 = 0
 
     package init(configuration: StoreConfiguration) {
@@ -39,22 +40,24 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     deinit { partitions.deallocate() }
 
-    /// Where a key lies in this store, for all other calls. The caller knows the partition already.
+    /// Returns the hash that the other methods use to locate a key. The caller supplies the key's
+    /// partition.
     package func hash(of key: UnsafeRawBufferPointer, partition: Partition) -> KeyHash {
         index.hash(of: key, partition)
     }
 
     package func hash(of record: RecordView) -> KeyHash { index.hash(of: record) }
 
-    /// The newest record of a key, also when it is a tombstone or expired: the caller decides.
-    /// Valid until the next mutation; its bytes may be the source of that mutation.
+    /// Returns the newest record of a key, even if it is a tombstone or has expired. The view is
+    /// valid until the next mutation, and may be the input of that mutation unless the store
+    /// evicts.
     package func find(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
-    /// Finds a record and marks it as read, so that it is evicted later (E1). Costs one store to a
-    /// line that is in the cache already, and only if nobody read the key for a while.
+    /// Like `find`, but also sets the record's accessed bit, which delays its eviction (E1). This
+    /// costs one store to an already cached line, and only if the bit was clear.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         if configuration.decides, slot.pointee & KeyIndex.touched == 0 {
@@ -67,7 +70,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         partitions[Int(partition.number)].digest
     }
 
-    /// Keys of database 0 in a partition whose newest record is a value.
+    /// Returns the number of keys of database 0 in a partition whose newest record is a value,
+    /// excluding chunks.
     package func liveKeys(in partition: Partition) -> Int {
         let state = partitions[Int(partition.number)]
         return state.values - state.pieces - state.ofOthers
@@ -77,16 +81,17 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         partitions[Int(partition.number)].tombstones
     }
 
-    /// Keys whose newest record is a value, in all.
+    /// The number of keys in all databases whose newest record is a value, excluding chunks.
     package var liveKeys: Int { totals.values - totals.pieces }
 
-    /// Some record has more than 4 KiB.
+    /// Whether any value's record is larger than 4 KiB.
     package var hasLongRecords: Bool { totals.long > 0 }
 
-    /// Memory that records will soon be appended to, and that nobody has touched yet; said once.
+    /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
+    /// Each page is returned once.
     package mutating func takeUpcomingPage() -> UpcomingPage? { segments.upcoming.take() }
 
-    /// Pieces of lists that are stored.
+    /// The number of stored chunks of chunked collections.
     package var pieces: Int { totals.pieces }
 
     package mutating func takeNewPieces() -> [Key] {
@@ -114,13 +119,14 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
     var allocatedBytes: Int { segments.mappedBytes + segments.bitmapBytes + indexBytes }
-    /// Bytes taken by the key index, the search indexes and what is remembered of evictions.
+    /// The bytes used by the key index, the search indexes and the eviction history.
     var indexBytes: Int { index.bytes + segments.searchIndexBytes + evictor.memory.bytes }
 
-    /// Everything as of now, for other threads: each key once, in no particular order.
+    /// Returns a point-in-time snapshot for other threads to read. Each key appears once, in no
+    /// particular order.
     package func snapshot() -> [SegmentSnapshot] { segments.snapshot() }
 
-    /// Forgets everything at once, without tombstones: an absence, which beats nothing.
+    /// Removes all records without writing tombstones, so any version of a key can be merged again.
     package mutating func removeAll() {
         index.removeAll()
         segments.removeAll()
@@ -133,8 +139,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 }
 
 extension StoreConfiguration {
-    /// With a memory limit, a segment is at most a thirty-second of it (but 4 KiB at least), so
-    /// that the cleaner always has a few to work with; the eviction needs twice as many.
+    /// The segment size, capped at 1/32 of the memory limit (but at least 4 KiB) so that compaction
+    /// always has several segments to work with. With eviction or spilling the cap is 1/64.
     var effectiveSegmentSize: Int {
         guard let memoryLimit else { return segmentSize }
         return min(segmentSize, max(4096, memoryLimit / (decides ? 64 : 32)))

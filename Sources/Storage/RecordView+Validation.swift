@@ -2,14 +2,14 @@ import CLinux
 import GrepvineDistCore
 
 extension RecordView {
-    /// The record at the start of `bytes` from outside, with others perhaps behind it. Nil unless
-    /// each field is one that `RecordWriter` could have written. Reads nothing past `bytes`.
+    /// Validates the record at the start of untrusted `bytes`, which may be followed by other data.
+    /// Returns nil unless `RecordWriter` could have written every field. Never reads past `bytes`.
     package static func validated(
         _ bytes: UnsafeRawBufferPointer, checkingCRC: Bool
     ) -> RecordView? {
         guard let start = bytes.baseAddress, bytes.count > RecordLayout.header else { return nil }
         let view = RecordView(start: start)
-        // Lengths are at most 2³² and 2¹⁶, so the size cannot overflow.
+        // The value and key lengths are below 2³² and 2¹⁶, so the size cannot overflow.
         guard view.keyLength > 0, view.size <= bytes.count, view.hasSoundHeader,
             view.hasSoundExpiry, view.hasSoundEnd
         else { return nil }
@@ -19,22 +19,24 @@ extension RecordView {
         return view
     }
 
-    /// Where the newline is.
+    /// The offset of the newline that follows the value.
     var contentEnd: Int { valueStart + valueLength }
 
-    /// Nobody can be misled about where the next record begins, nor about whose this one is.
+    /// Whether the header passes the checks that need no checksum: a non-empty key and valid flags.
     var hasPlausibleHeader: Bool {
         keyLength > 0 && hasSoundHeader
     }
 
     private var hasSoundHeader: Bool { RecordLayout.mayBe(flags, hasValue: valueLength > 0) }
 
-    /// Where it is known that all bytes are there.
+    /// Whether the expiry is absent or positive. The caller must have checked that the record is
+    /// not truncated.
     private var hasSoundExpiry: Bool {
         flags & RecordLayout.expires == 0 || expiryMilliseconds > 0
     }
 
-    /// A newline and zeroes, which all lie in the last eight bytes.
+    /// Whether the record ends in a newline followed by zero padding, all within its last eight
+    /// bytes.
     private var hasSoundEnd: Bool {
         let last = start.loadUnaligned(fromByteOffset: contentEnd & ~7, as: UInt64.self)
         return UInt64(littleEndian: last) &>> (contentEnd % 8 * 8) == UInt8(ascii: "\n")

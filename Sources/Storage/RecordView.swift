@@ -6,13 +6,13 @@ package import GrepvineDistCore
     import Glibc
 #endif
 
-/// A record where it lies, in `RecordLayout`. Valid as long as its bytes are: for one from a
-/// store until the next mutation, for one from a snapshot as long as the snapshot is held.
+/// A zero-copy view of a record encoded in `RecordLayout`. A view from a store is valid until the
+/// next mutation; a view from a snapshot is valid while the snapshot is retained.
 package struct RecordView {
-    /// The first byte of the header; need not be aligned.
+    /// The address of the record's header. Need not be aligned.
     package let start: UnsafeRawPointer
 
-    /// The caller knows that a whole record starts here. Bytes from outside go through `validated`.
+    /// Creates a view of a record that is known to be valid. Use `validated` for untrusted bytes.
     package init(start: UnsafeRawPointer) { self.start = start }
 
     @inline(__always)
@@ -46,16 +46,16 @@ package struct RecordView {
         Version(clock: clock, origin: load(RecordLayout.origin, as: UInt64.self))
     }
 
-    /// Milliseconds since 1970, 0 for never.
+    /// The expiry time in milliseconds since the Unix epoch; 0 if the record never expires.
     @inline(__always)
     var expiryMilliseconds: Int64 { expires ? load(keyEnd, as: Int64.self) : 0 }
 
     private var expires: Bool { flags & RecordLayout.expires != 0 }
 
-    /// Where expiry or value begin, from the first byte of the header.
+    /// The offset just past the key, where the expiry or the value starts.
     private var keyEnd: Int { RecordLayout.header + keyLength }
 
-    /// Where the value begins, from the first byte of the header.
+    /// The offset of the value from the start of the record.
     @inline(__always)
     package var valueStart: Int {
         keyEnd + Int((flags & RecordLayout.expires) / RecordLayout.expires) * 8
@@ -71,44 +71,44 @@ package struct RecordView {
         return milliseconds != 0 && milliseconds <= time.milliseconds
     }
 
-    /// A value that readers may see at `time`.
+    /// Returns whether the record is a value that has not expired at `time`.
     package func isLive(at time: WallTime) -> Bool { !isTombstone && !isExpired(at: time) }
 
-    /// A value that will not last: what `expire` looks for.
+    /// Whether the record is a value with an expiry, and so a candidate for the expiry scan.
     var isExpiring: Bool { !isTombstone && expiryMilliseconds != 0 }
 
     package var key: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: start + RecordLayout.header, count: keyLength)
     }
 
-    /// The value's bytes. Reading a cold value waits for the disk unless it is in the page cache.
+    /// The value's bytes. Reading a cold value blocks on the disk unless it is in the page cache.
     package var value: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
             start: whole + valueStart, count: valueLength)
     }
 
-    /// Bytes of the whole record with its newline and padding.
+    /// The size of the full record in bytes, including its newline and padding.
     package var size: Int {
         RecordLayout.size(keyLength: keyLength, valueLength: valueLength, expires: expires)
     }
 
-    /// The whole record, as it is stored, sent and logged.
+    /// The full encoded record, as it is stored, sent to peers and written to the log.
     package var encoded: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: whole, count: size)
     }
 
-    /// Where the whole record begins.
+    /// The start of the full record, which for a stub is in a cold segment.
     @inline(__always)
     private var whole: UnsafeRawPointer { isHead ? cold.start : start }
 
-    /// A copy that outlives the bytes.
+    /// An owned copy of the record, which remains valid after the view's bytes are freed.
     package var record: Record {
         Record(
             key: Key(Array(key)), version: version, kind: kind, expiry: expiry,
             contentType: contentType, value: Array(value))
     }
 
-    /// Whether this record's key comes before the other's, byte by byte.
+    /// Returns whether this record's key sorts before the other's in bytewise order.
     package func precedes(_ other: RecordView) -> Bool {
         let (left, right) = (key, other.key)
         guard let first = left.baseAddress, let second = right.baseAddress else { return false }
@@ -127,7 +127,8 @@ package struct RecordView {
         guard keyLength == other.count, let bytes = other.baseAddress else { return false }
         let own = start + RecordLayout.header
         guard (8...32).contains(other.count) else { return memcmp(own, bytes, other.count) == 0 }
-        // Four words that overlap. `memcmp` would read past the key, into a line not fetched.
+        // Compare four overlapping words. `memcmp` would read past the key, into a cache line that
+        // was not prefetched.
         let last = other.count - 8
         func difference(_ offset: Int) -> UInt64 {
             own.loadUnaligned(fromByteOffset: min(offset, last), as: UInt64.self)

@@ -1,9 +1,10 @@
 import CLinux
 package import GrepvineDistCore
 
-/// Puts a record into bytes, checksum and all.
+/// Encodes records in `RecordLayout`, including the checksum.
 package enum RecordWriter {
-    /// What a record is made of, by reference: nothing is copied until it is written.
+    /// The fields of a record to encode. Key and value are borrowed and not copied until the record
+    /// is written.
     package struct Source {
         package let key: UnsafeRawBufferPointer
         package var version: Version { didSet { stored = nil } }
@@ -12,9 +13,10 @@ package enum RecordWriter {
         package let contentType: ContentType
         package let partition: Partition
         package let value: UnsafeRawBufferPointer
-        /// Bytes of the whole record.
+        /// The size of the encoded record, in bytes.
         package let size: Int
-        /// The record in its stored form, if it came as such: it is then copied in one piece.
+        /// The already encoded record, if there is one, so that it can be written with a single
+        /// copy.
         var stored: UnsafeRawPointer?
 
         package init(
@@ -23,8 +25,9 @@ package enum RecordWriter {
         ) {
             precondition(
                 key.count > 0 && key.count <= Key.longest && value.count <= UInt32.max,
-                "key of \(key.count) bytes, value of \(value.count)")
-            precondition(kind == .value || value.isEmpty, "a tombstone has no value")
+                "record size is out of range: key is \(key.count) bytes, value is"
+                    + " \(value.count) bytes")
+            precondition(kind == .value || value.isEmpty, "a tombstone must not have a value")
             self.key = key
             self.version = version
             self.kind = kind
@@ -37,9 +40,10 @@ package enum RecordWriter {
         }
     }
 
-    /// Writes `source.size` bytes at `place`, which need not be aligned nor zeroed.
+    /// Writes `source.size` bytes at `destination`, which need not be aligned or zeroed.
     ///
-    /// - Parameter withChecksum: false for what others check in another way: 0 is written then.
+    /// - Parameter withChecksum: Pass false to write a checksum of 0 when integrity is verified by
+    ///   other means.
     package static func write(
         _ source: borrowing Source, at place: UnsafeMutableRawPointer, withChecksum: Bool = true
     ) {
@@ -72,7 +76,7 @@ package enum RecordWriter {
         store(withChecksum ? checksum(place, end) : 0, RecordLayout.checksum)
     }
 
-    /// CRC32C of what lies between the checksum itself and the newline at `end`.
+    /// Returns the CRC32C of the bytes between the checksum field and the newline at offset `end`.
     static func checksum(_ start: UnsafeRawPointer, _ end: Int) -> UInt32 {
         let first = RecordLayout.checksum + 4
         return grepvine_crc32c(0, start + first, end - first)
@@ -87,6 +91,7 @@ package enum RecordWriter {
 }
 
 extension RecordWriter.Source {
-    /// 0 means never, so a time before 1970 becomes the first after it.
+    /// The expiry as encoded. Because 0 means no expiry, times at or before the Unix epoch are
+    /// stored as 1.
     var storedExpiry: Int64 { expiry.map { max(1, $0.milliseconds) } ?? 0 }
 }

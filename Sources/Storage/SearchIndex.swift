@@ -1,21 +1,23 @@
 import CLinux
 
-/// An index of a segment as bytes: parts with a checksum each (docs/storage.md). It is immutable
-/// and goes with the segment wherever a snapshot goes. What the parts mean is for the search to
-/// know.
+/// The serialised search index of one segment: a list of checksummed parts (see docs/storage.md).
+/// It is immutable and is shared with the segment's snapshots. The parts are opaque here; the
+/// search module defines their contents.
 package final class SearchIndex: Sendable {
     private let memory: MemorySegment
     private let size: Int
     private let isInFile: Bool
     private let table: [Part]
-    /// How much of the segment it covers, from the segment's start.
+    /// The number of bytes that the index covers, from the start of the segment.
     package let covered: Int
 
+    /// The location and CRC32C of one part.
     private struct Part {
         let range: Range<Int>
         let checksum: UInt32
     }
 
+    /// The constants of the serialised format; sizes are in bytes.
     private enum Layout {
         static let magic: UInt32 = 0x4958_5647
         static let version: UInt16 = 1
@@ -23,9 +25,9 @@ package final class SearchIndex: Sendable {
         static let part = 16
     }
 
-    /// Copies the parts one behind the other; nil when the system gives no memory.
+    /// Creates an index by concatenating the parts; nil if memory cannot be allocated.
     ///
-    /// - Parameter directory: where it lies in a file instead of memory; nil for memory.
+    /// - Parameter directory: The directory for a backing file, or nil to keep the index in memory.
     package init?(parts: [[UInt8]], covered: Int, in directory: String? = nil) {
         var ranges: [Range<Int>] = []
         var end = Layout.header + parts.count * Layout.part
@@ -34,7 +36,7 @@ package final class SearchIndex: Sendable {
             end = start + part.count
             ranges.append(start..<end)
         }
-        precondition(end < 1 << 32 && covered < 1 << 32, "an index of \(end) bytes")
+        precondition(end < 1 << 32 && covered < 1 << 32, "search index or its segment exceeds the 4 GiB limit: index is \(end) bytes")
         let file = directory.flatMap { MemorySegment(bytes: end, in: $0) }
         guard let memory = file ?? MemorySegment(bytes: end) else { return nil }
         isInFile = file != nil
@@ -63,8 +65,8 @@ package final class SearchIndex: Sendable {
         (self.memory, self.table, self.covered, size) = (memory, table, covered, end)
     }
 
-    /// Copies what `bytes` gave earlier, which may have been changed since: nil unless each length
-    /// lies inside and each checksum is right.
+    /// Creates an index from an untrusted copy of `bytes`; nil unless every part is in bounds and
+    /// passes its checksum.
     package init?(copying bytes: UnsafeRawBufferPointer) {
         func number(_ offset: Int) -> UInt32 {
             UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
@@ -92,7 +94,7 @@ package final class SearchIndex: Sendable {
         isInFile = false
     }
 
-    /// As it would lie in a file. Valid as long as the index is.
+    /// The serialised index. Valid while the index is retained.
     package var bytes: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: memory.base, count: size)
     }
@@ -105,6 +107,6 @@ package final class SearchIndex: Sendable {
 
     func letPagesGo() { if isInFile { memory.letPagesGo() } }
 
-    /// Bytes of memory that it takes from the system: none when it can be read again.
+    /// The memory used by the index in bytes; 0 if it is file-backed and can be paged out.
     package var footprint: Int { isInFile ? 0 : memory.footprint }
 }

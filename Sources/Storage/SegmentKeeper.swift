@@ -1,39 +1,40 @@
 package import GrepvineDistCore
 
-/// Has a copy of each memory segment where it survives the process: the log is the segments' own
-/// bytes (design 12).
+/// The write-ahead log, which holds a durable copy of each memory segment. The log consists of the
+/// segments' own bytes.
 ///
-/// Not limited to classes: with a member of this type a store is passed by its address. Otherwise
-/// the compiler copies its 700 bytes for each call that only reads.
+/// The protocol is deliberately not class-bound: a stored property of this type makes the compiler
+/// pass the store by address. Otherwise it copies the store's 700 bytes for each read-only call.
 package protocol SegmentKeeper: Sendable {
-    /// A segment is about to take its first record. False when there is no room for a copy: then
-    /// the store takes nothing either.
+    /// Reserves log space for a segment before its first record is appended. Returns false if there
+    /// is no space, in which case the store does not use the segment.
     func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool
-    /// The copy, which is whole, takes the place of the memory. Bytes and addresses stay as they
-    /// are. False when it cannot.
+    /// Replaces a fully persisted segment's memory with a mapping of its copy in the log. Bytes and
+    /// addresses do not change. Returns false on failure.
     func cool(_ serial: UInt64, _ segment: MemorySegment) -> Bool
-    /// Writes over damaged bytes of a copy. False when it cannot.
+    /// Overwrites corrupt bytes of a persisted segment. Returns false on failure.
     func mend(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool
-    /// There was no room for a segment lately.
+    /// Whether the log recently failed to reserve space for a segment.
     var refuses: Bool { get }
 }
 
-/// A segment that an earlier life of a store has left behind. Every record was checked.
+/// A segment that a previous boot wrote to the log, with every record validated.
 package struct KeptSegment: Sendable {
     package let serial: UInt64
     package let segment: MemorySegment
-    /// The segment's bytes are read from the disk on demand.
+    /// Whether the segment's bytes are read from disk on demand.
     package let isCold: Bool
-    /// Records in it, dead ones too.
+    /// The number of valid records, including dead ones.
     package private(set) var count = 0
-    /// Where the last record ends.
+    /// The offset just past the last valid record.
     package private(set) var tail = 0
-    /// Where bytes are that are no records, with records behind them.
+    /// The byte ranges that hold no valid record but are followed by one.
     package private(set) var damaged: [Range<Int>] = []
-    /// Bytes behind the last record that are something else: it was being written.
+    /// The number of non-zero bytes after the last valid record, left by a torn write. Counted in
+    /// units of eight.
     package private(set) var torn = 0
 
-    /// Reads all of it.
+    /// Scans the entire segment and validates each record's checksum.
     package init(serial: UInt64, segment: MemorySegment, isCold: Bool = false) {
         self.serial = serial
         self.segment = segment
@@ -48,7 +49,8 @@ package struct KeptSegment: Sendable {
                 (tail, torn) = (offset, 0)
                 count += 1
             } else {
-                // Records begin at multiples of eight, and hardly ever with eight zeroes.
+                // Resynchronise: records start at multiples of eight, and almost never with eight
+                // zero bytes.
                 if bytes[offset..<min(offset + 8, bytes.count)].contains(where: { $0 != 0 }) {
                     torn += 8
                 }
@@ -61,16 +63,16 @@ package struct KeptSegment: Sendable {
     }
 }
 
-/// What a store found in such a segment.
+/// The result of restoring one or more persisted segments into a store.
 package struct KeptOutcome: Sendable {
     package var records = 0
-    /// Where bytes are that are no records, with records behind them.
+    /// The byte ranges that hold no valid record but are followed by one.
     package var damaged: [Range<Int>] = []
-    /// Bytes behind the last record that are something else: it was being written.
+    /// The number of bytes after the last valid record, left by a torn write.
     package var torn = 0
-    /// The stamp of the latest record.
+    /// The highest timestamp of any restored record.
     package var latest = HybridClock(rawValue: 0)
-    /// What the node had written in between for itself, by its own count, in no order.
+    /// The node's own metadata records with their sequence numbers, in no particular order.
     package var notes: [(number: UInt64, bytes: [UInt8])] = []
 
     package init() {}
@@ -83,10 +85,10 @@ package struct KeptOutcome: Sendable {
         notes += other.notes
     }
 
-    /// False for a note, which is no record of a key.
+    /// Adds a record to the result. Returns false for a metadata record, which belongs to no key.
     fileprivate mutating func take(_ record: RecordView) -> Bool {
         guard record.contentType != .note else {
-            // The others only fill a place.
+            // A metadata record with sequence number 0 is only padding.
             if record.clock.rawValue > 0 {
                 notes.append((record.clock.rawValue, Array(record.value)))
             }
@@ -99,28 +101,29 @@ package struct KeptOutcome: Sendable {
 }
 
 extension RecordStore {
-    /// From now on every segment has a copy.
-    package mutating func keep(with keeper: any SegmentKeeper) { segments.keep(with: keeper) }
+    /// Attaches the write-ahead log. Every segment created from now on is persisted.
+    package mutating func keep(with keeper: any SegmentKeeper) { segments.persist(with: keeper) }
 
-    /// Takes the place of another store with the same keeper, whose copies are to go.
+    /// Takes over the log from a previous store. The segments in `freed` become deletable, and new
+    /// serial numbers start no lower than `next`.
     package mutating func succeed(freed: [UInt64], next: UInt64) {
         segments.succeed(freed: freed, next: next)
     }
 
     package var keeper: (any SegmentKeeper)? { segments.keeper }
 
-    /// Something was appended since the last `keepAll`.
+    /// Whether anything was appended since the last `drainUnpersisted`.
     package var hasUnkept: Bool { segments.hasUnkept }
 
-    /// Hands over everything that was appended since the last call.
+    /// Passes all bytes appended since the last call to `body`, to be written to the log.
     package mutating func keepAll(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {
         segments.keepAll(body)
     }
 
-    /// Writes something to the log that belongs to no key, for the next life of the node: dead from
-    /// the start, and seen by nobody here. False without room.
+    /// Appends a metadata record for the node's next boot. The record belongs to no key and is
+    /// marked dead at once, so readers never see it. Returns false if there is no space.
     package mutating func keep(note value: [UInt8], number: UInt64) -> Bool {
         value.withUnsafeBytes { value in
             Self.noteKey.bytes.withUnsafeBytes { key in
@@ -140,22 +143,23 @@ extension RecordStore {
 
     package var hasFreed: Bool { !segments.freed.isEmpty }
 
-    /// Segments whose copies may go once `deadRecords` as of now is where it survives: an older
-    /// value of a key must not come back because what had replaced or deleted it is gone.
+    /// Returns the serial numbers of segments freed since the last call. Delete them from the log
+    /// only after the current `deadRecords` are durable; otherwise an old value could reappear once
+    /// the record that replaced or deleted it is gone.
     package mutating func takeFreed() -> [UInt64] { segments.takeFreed() }
 
-    /// Records that the index does not point at any more, by the serial of their segment: of all
-    /// segments, also of those without such.
+    /// The dead-record bitmap of every persisted segment by serial number, including segments with
+    /// no dead records.
     package var deadRecords: [UInt64: DeadRecords] { segments.deadRecords }
 
-    /// No segment so far has this serial or a higher one.
+    /// The serial number of the next segment, which is higher than all used so far.
     package var nextSerial: UInt64 { segments.nextSerial }
 
-    /// So many keys are about to be adopted.
+    /// Preallocates the key index for the number of keys about to be restored.
     package mutating func reserve(_ keys: Int) { index.reserve(keys) }
 
-    /// Takes over what an earlier life has left, without copying it, in any order: of each key the
-    /// highest version stays.
+    /// Restores a segment from a previous boot, without copying it where possible. Segments may be
+    /// adopted in any order: the highest version of each key wins.
     package mutating func adopt(_ kept: KeptSegment, dead: DeadRecords) -> KeptOutcome {
         var outcome = KeptOutcome()
         outcome.damaged = kept.damaged
@@ -166,7 +170,7 @@ extension RecordStore {
         }
         let isMended = kept.damaged.allSatisfy { fill($0, of: kept) }
         guard isMended, kept.tail > 0, let number = segments.adopt(kept) else {
-            // What is sound moves to new segments.
+            // The segment cannot be used in place, so copy its valid records to new segments.
             for record in kept.records {
                 guard !dead.contains(kept.offset(of: record)), outcome.take(record) else {
                     continue
@@ -193,8 +197,8 @@ extension RecordStore {
         return outcome
     }
 
-    /// A store that lets go of values has no room for all of them: they have gone, and deletes
-    /// stay.
+    /// Evicts the values of a cold segment, which a store that does not spill has no memory for.
+    /// Tombstones are retained.
     private mutating func letGo(
         _ kept: KeptSegment, _ dead: DeadRecords, _ outcome: inout KeptOutcome
     ) {
@@ -210,8 +214,8 @@ extension RecordStore {
         segments.giveUp(kept.serial)
     }
 
-    /// Puts one record that means nothing in the place of damaged bytes, so that whoever reads the
-    /// segment finds the next one.
+    /// Overwrites a corrupt range with one padding record, so that a sequential scan reaches the
+    /// next valid record.
     private func fill(_ range: Range<Int>, of kept: KeptSegment) -> Bool {
         let valueLength = range.count - RecordLayout.header - Self.noteKey.bytes.count - 1
         guard valueLength >= 0, let keeper else { return false }
@@ -233,7 +237,8 @@ extension RecordStore {
         return true
     }
 
-    /// So that the memory that they need is fetched for all of them together.
+    /// The number of records indexed per batch, so that their index entries can be prefetched
+    /// together.
     private static let adoptedAtOnce = 64
 
     private mutating func adopt(
@@ -250,7 +255,8 @@ extension RecordStore {
         found.removeAll(keepingCapacity: true)
     }
 
-    /// Points the index at a record, unless the key has a newer one.
+    /// Points the key index at a record. Returns false if the key already has the same or a newer
+    /// version.
     private mutating func index(
         _ record: RecordView, _ hash: KeyHash, at address: RecordAddress
     ) -> Bool {
@@ -268,16 +274,18 @@ extension RecordStore {
 }
 
 extension KeptSegment {
-    /// All of them, without what is damaged.
+    /// The segment's valid records, skipping corrupt ranges.
     package var records: Records {
         Records(segment: segment, tail: tail, damaged: damaged[...])
     }
 
-    /// All records of the segment, once its damaged ranges have been filled with records.
+    /// All records of the segment, after its corrupt ranges have been overwritten with padding
+    /// records.
     fileprivate var mendedRecords: Records { Records(segment: segment, tail: tail, damaged: []) }
 
+    /// An iterator over the records of a persisted segment.
     package struct Records: Sequence, IteratorProtocol {
-        // Held, so that the records are there.
+        // Retained so that the records stay mapped.
         private let segment: MemorySegment
         fileprivate let tail: Int
         fileprivate var damaged: ArraySlice<Range<Int>>
@@ -299,7 +307,7 @@ extension KeptSegment {
         }
     }
 
-    /// Where a record of this segment begins.
+    /// Returns the offset of a record within this segment.
     package func offset(of record: RecordView) -> Int {
         record.start - UnsafeRawPointer(segment.base)
     }

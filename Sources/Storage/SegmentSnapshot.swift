@@ -1,17 +1,18 @@
-/// One segment as it was at one moment, for any thread to read without a lock.
+/// A point-in-time view of one segment that any thread can read without locking.
 ///
-/// The segment stays mapped as long as the snapshot is held. The snapshots of one moment hold each
-/// key of the store exactly once, whatever the cleaner moves afterwards.
+/// The segment stays mapped while the snapshot is retained. Snapshots taken together contain each
+/// key of the store exactly once, regardless of later compaction.
 package struct SegmentSnapshot: Sendable {
     private let segment: MemorySegment
-    /// Bytes of records, dead or not, from the start of the segment.
+    /// The length of the record data in bytes, including dead records.
     package let tail: Int
     private let dead: DeadRecords
-    /// Covers the segment from its start on; not always up to the tail.
+    /// The segment's search index, if any. It covers a prefix of the segment that may end before
+    /// the tail.
     package let index: SearchIndex?
-    /// No other segment of the store has it.
+    /// The segment's serial number, unique within the store.
     package let serial: UInt64
-    /// The segment's bytes are read from the disk, and may have been damaged there.
+    /// Whether the segment is read from disk, where it may have been corrupted.
     package let isCold: Bool
 
     init(
@@ -26,27 +27,26 @@ package struct SegmentSnapshot: Sendable {
         self.isCold = isCold
     }
 
-    /// Whether the same records are alive in both snapshots.
+    /// Returns whether both snapshots show the same segment with the same live records.
     package func holdsTheSame(as other: SegmentSnapshot) -> Bool {
         segment === other.segment && tail == other.tail && dead == other.dead
     }
 
-    /// This snapshot without its index, for a search that must read everything.
+    /// This snapshot without its index, for a search that must scan every record.
     package var withoutIndex: SegmentSnapshot {
         SegmentSnapshot(
             segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold)
     }
 
-    /// Everything up to the tail: records with their headers. Valid as long as the snapshot is
-    /// held.
+    /// The encoded records up to the tail, including headers. Valid while the snapshot is retained.
     package var bytes: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: segment.base, count: tail)
     }
 
-    /// The record at a place where one begins. Where the disk has damaged it so that nobody can
-    /// tell where it ends, a delete that ends behind everything.
+    /// Returns the record that starts at `offset`. If disk corruption has made its length unknown,
+    /// returns a sentinel tombstone that extends past the end of the segment.
     package func record(at offset: Int) -> RecordView {
-        precondition(offset >= 0 && offset < tail, "record at \(offset) of \(tail)")
+        precondition(offset >= 0 && offset < tail, "record offset \(offset) is outside the segment's \(tail) bytes")
         let record = RecordView(start: UnsafeRawPointer(segment.base + offset))
         guard !isCold || record.hasPlausibleHeader && record.size <= tail - offset else {
             return .endless
@@ -54,16 +54,17 @@ package struct SegmentSnapshot: Sendable {
         return record
     }
 
-    /// The bytes of a record are those that were written: what is in memory is trusted.
+    /// Returns whether a record is intact. Records in memory are trusted; cold records must pass
+    /// their checksum.
     package func isTrusted(_ record: RecordView) -> Bool {
         !isCold || !record.isEndless && record.isSound
     }
 
     package func isDead(at offset: Int) -> Bool { dead.contains(offset) }
 
-    /// Records from `offset` on, a value where an earlier call stopped, in the order of arrival.
-    /// Stops after the one for which `body` answers false. Returns where to go on; `tail` is the
-    /// end. Values have at least 64 readable bytes behind them.
+    /// Visits the live records in append order from `offset`, which is 0 or the result of an
+    /// earlier call, until `body` returns false. Returns the offset to resume at, which is at least
+    /// `tail` at the end. Every value is followed by at least 64 readable bytes.
     @discardableResult
     package func forEachRecord(from offset: Int = 0, _ body: (RecordView) -> Bool) -> Int {
         withExtendedLifetime(segment) {

@@ -1,54 +1,56 @@
 import CLinux
 
-/// What kind of records a segment takes.
+/// The class of records that a segment holds. Each class has its own open segment; `new` and `main`
+/// are the two S3-FIFO eviction queues.
 enum RecordQueue: Int {
-    /// As they come.
+    /// Newly written records.
     case new
-    /// Records that have survived a pass of eviction (E1).
+    /// Records that have survived an eviction scan (E1).
     case kept
-    /// Records whose heads would take as much room, so that evicting them gains nothing.
+    /// Tombstones and records no larger than their stubs, for which spilling saves no memory.
     case small
-    /// Heads of records whose values are on the disk alone: they have no copy there.
+    /// Stubs of records that were spilled to disk. These segments are not written to the log.
     case heads
 }
 
-/// What the store knows of one segment.
+/// The store's bookkeeping for one segment.
 struct SegmentState {
-    /// Nil when the number is free.
+    /// The segment's memory; nil if this segment number is unused.
     var segment: MemorySegment?
     /// The segment's capacity, cached here because appends read it.
     var capacity = 0
-    /// Where the next record goes.
+    /// The offset at which the next record is appended.
     var tail = 0
-    /// Bytes of records that the index does not point at any more.
+    /// The total size of the records that the index no longer points at.
     var deadBytes = 0
-    /// Where the bytes begin that have no copy yet, and whether the segment is among those that
-    /// wait for one (`SegmentKeeper`).
+    /// The offset up to which the segment has been passed to the write-ahead log (`SegmentLog`).
     var kept = 0
     var isUnkept = false
     var isOpen = false
     var queue = RecordQueue.new
-    /// The segment's bytes are on the disk alone; memory has the heads of its records.
+    /// Whether the segment has been spilled to disk, leaving only stubs of its records in memory.
     var isCold = false
-    /// Which segment the eviction looks at first: the one of the lowest turn.
+    /// The segment's position in its eviction queue; the lowest is scanned first.
     var turn: UInt64 = 0
-    /// No other segment of this store ever has it: numbers are used again.
+    /// An id that is unique within the store, unlike segment numbers, which are reused.
     var serial: UInt64 = 0
-    /// What searches use to pass over most of it; covers what was below the tail at some time.
+    /// The index that lets searches skip most of the segment. It covers the records below the tail
+    /// at build time.
     var searchIndex: SearchIndex?
     var indexing = IndexingState()
-    /// One bit for each 32 bytes, set where a dead record starts; empty until the first one dies.
-    /// An array, so that a snapshot shares it until it changes.
+    /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
+    /// copy-on-write.
     var dead = DeadRecords()
 
     var isFree: Bool { segment == nil }
-    /// The segment holds whole records, so a keeper, if there is one, has a copy.
+    /// Whether the segment holds full records rather than stubs, and so is written to the log if
+    /// there is one.
     var hasCopy: Bool { segment != nil && queue != .heads }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
 }
 
-/// Which records of a segment are dead, by where they start. A record is longer than 32 bytes, so
-/// no two start in the same 32.
+/// A bitmap of a segment's dead records, with one bit per 32 bytes of start offset. Records are
+/// longer than 32 bytes, so no two share a bit.
 package struct DeadRecords: Equatable, Sendable {
     package private(set) var words: [UInt64] = []
 
@@ -71,7 +73,8 @@ package struct DeadRecords: Equatable, Sendable {
         }
     }
 
-    /// Returns by how many bytes the set grew.
+    /// Marks the record at `offset` as dead and returns the number of bytes by which the bitmap
+    /// grew.
     mutating func insert(_ offset: Int, capacity: Int) -> Int {
         let grown = words.isEmpty ? (capacity >> 11) + 1 : 0
         if grown > 0 { words = Array(repeating: 0, count: grown) }

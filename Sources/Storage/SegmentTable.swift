@@ -1,47 +1,50 @@
-/// The segments of a store by number: appends, marks dead, frees, and counts each byte.
+/// The segments of a store, indexed by number. Allocates record space, tracks dead records, frees
+/// segments and accounts for their memory.
 ///
-/// `@unchecked Sendable`: it owns its memory alone, and cannot be copied.
+/// `@unchecked Sendable`: the table is the sole owner of its memory and is noncopyable.
 struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var states = [SegmentState()]
     private(set) var bases = SegmentBases(pointers: .allocate(capacity: 64))
     private var room = 64
     private var freeNumbers: [Int] = []
-    /// The segment that takes the next record, by `RecordQueue`; 0 for none.
+    /// The number of the open segment of each `SegmentQueue`; 0 for none.
     private var open = InlineArray<4, Int>(repeating: 0)
-    /// An empty segment to open next, kept so that steady overwriting maps and unmaps nothing.
+    /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
     private var spare: MemorySegment?
-    /// Calls of `tendSpare` since a segment last became the spare one.
+    /// The number of `releaseIdleSpare` calls since a segment last became the spare.
     private var spareAge = 0
     private let largest: Int
     private let first: Int
 
     private(set) var count = 0
-    /// Bytes of segments that are on the disk alone; all other numbers are about memory.
+    /// The total and dead bytes of segments spilled to disk. The other byte counters cover memory
+    /// only.
     private(set) var cold = (bytes: 0, dead: 0)
-    /// Bytes of records appended and not freed, dead or not.
+    /// The bytes of all records in memory segments, live or dead.
     private(set) var usedBytes = 0
     private(set) var deadBytes = 0
-    /// Bytes mapped, with the spare segment.
+    /// The bytes mapped for memory segments, including the spare.
     private(set) var mappedBytes = 0
-    /// Bytes of the sets of dead records.
+    /// The bytes used by dead-record bitmaps.
     private(set) var bitmapBytes = 0
-    /// Bytes of records in sealed segments, dead or not: what the cleaner can work on.
+    /// The bytes of live and dead records in sealed segments, which are the ones eligible for
+    /// compaction.
     private(set) var sealedBytes = 0
     private(set) var sealedDeadBytes = 0
-    /// Sealed segments more than half dead.
+    /// The number of sealed segments that are more than half dead.
     private(set) var mostlyDead = 0
-    /// Bytes of the indexes that searches use.
+    /// The bytes of memory used by search indexes.
     private(set) var searchIndexBytes = 0
     private var lastSerial: UInt64 = 0
-    /// Has a copy of each segment; nil without one.
+    /// The write-ahead log; nil if the store is not persistent.
     private(set) var keeper: (any SegmentKeeper)?
     private var isKeeping = false
-    /// Segments with bytes that have no copy yet.
+    /// The numbers of the segments with bytes not yet passed to the log.
     private var unkept: [Int] = []
-    /// Segments whose copies may go.
+    /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
     private var lastTurn: UInt64 = 0
-    /// The large page that appending will reach next, until somebody takes it.
+    /// The huge page that appends will reach next, until the caller takes it for prefaulting.
     var upcoming: UpcomingPage?
 
     init(largest: Int, first: Int) {
@@ -52,16 +55,17 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     deinit { bases.pointers.deallocate() }
 
-    /// Records above this get a segment of their own, so that sealing wastes little.
+    /// Records larger than this get a dedicated segment, so that sealing a segment wastes little
+    /// space.
     private var largestShared: Int { largest / 8 }
 
-    /// Fetches what `markDead` will write to.
+    /// Prefetches the bitmap word that `markDead` will write.
     @inline(__always)
     func prefetchDeath(of address: RecordAddress) {
         states[address.segment].dead.prefetch(address.offset)
     }
 
-    /// Bytes that `append` would have to map for a record of `size`: usually 0.
+    /// Returns the bytes that `append` would have to map for a record of `size` bytes; usually 0.
     func bytesToMap(for size: Int) -> Int {
         if size <= largestShared {
             let number = open[RecordQueue.new.rawValue]
@@ -71,7 +75,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return MemorySegment.footprint(of: newBytes(for: size))
     }
 
-    /// Room for a record of `size` bytes, or nil when the system gives no memory.
+    /// Allocates space for a record of `size` bytes; nil if memory or log space is exhausted.
     mutating func append(_ size: Int, to queue: RecordQueue = .new) -> RecordAddress? {
         if size > largestShared {
             guard let number = add(MemorySegment(bytes: newBytes(for: size)), queue) else {
@@ -87,15 +91,16 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return take(size, from: number)
     }
 
-    /// The eviction has looked at all of a segment: it is kept, and its turn comes last again.
+    /// Moves a segment to the back of the main queue after a complete eviction scan.
     mutating func keep(_ number: Int) {
         lastTurn += 1
         states[number].queue = .kept
         states[number].turn = lastTurn
     }
 
-    /// Nobody else reads the record at `address` or relies on its bytes: no snapshot, no copy on a
-    /// disk, no index for searches. The caller is about to overwrite all `size` bytes of it.
+    /// Returns whether the record at `address` can be overwritten in place, which requires that no
+    /// snapshot, log copy or search index depends on its bytes. If so, counts `size` bytes as
+    /// overwritten.
     mutating func mayOverwrite(_ address: RecordAddress, _ size: Int) -> Bool {
         let number = address.segment
         guard !isKeeping, isKnownUniquelyReferenced(&states[number].segment),
@@ -105,8 +110,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return true
     }
 
-    /// The record at `address` is not the one of its key any more. Frees a sealed segment with
-    /// its last record; returns whether it did.
+    /// Marks the record at `address` as dead. Frees a sealed segment when its last record dies, and
+    /// returns whether it did.
     mutating func markDead(_ address: RecordAddress, _ size: Int) -> Bool {
         let number = address.segment
         guard !states[number].isCold else { return markDeadOnDisk(address, size) }
@@ -143,8 +148,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         (states[number].deadBytes, states[number].isMostlyDead)
     }
 
-    /// The sealed segment with the largest share of dead bytes, in memory or on the disk; nil when
-    /// none has any. One is left alone: whatever the eviction looks at now.
+    /// Returns the sealed segment with the highest share of dead bytes, among either cold or memory
+    /// segments; nil if none has dead bytes. `other`, the segment being scanned for eviction, is
+    /// skipped.
     func deadest(but other: Int, isCold: Bool) -> Int? {
         var best: Int?
         for number in states.indices
@@ -171,12 +177,12 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Changes what is noted about the indexing of a segment.
+    /// Modifies a segment's search indexing state.
     mutating func update(_ number: Int, _ change: (inout IndexingState) -> Void) {
         change(&states[number].indexing)
     }
 
-    /// Gives a segment an index in place of the one that it may have.
+    /// Sets a segment's search index, replacing any previous one.
     mutating func attach(_ index: SearchIndex, to number: Int) {
         searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
         states[number].searchIndex = index
@@ -214,7 +220,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return RecordAddress(segment: number, offset: offset)
     }
 
-    /// As large as everything before it, so that a small store takes little.
+    /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
+    /// small store uses little memory.
     private func newBytes(for size: Int) -> Int {
         let least = size + MemorySegment.padding
         return size > largestShared ? least : max(least, min(largest, max(first, usedBytes)))
@@ -229,7 +236,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         } else {
             segment = MemorySegment(bytes: newBytes(for: size))
         }
-        // On a full disk there may be room for a small one, and deletes need little.
+        // On a nearly full disk, fall back to a small segment, which is enough for deletes.
         let least = max(size + MemorySegment.padding, first)
         guard
             let number = add(segment, queue)
@@ -307,11 +314,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         sealedDeadBytes -= state.deadBytes
         mostlyDead -= 1
         mappedBytes -= state.segment?.footprint ?? 0
-        keep(&state.segment)
+        retainAsSpare(&state.segment)
     }
 
-    /// Keeps a freed segment as the spare one if it has full size and no reader.
-    private mutating func keep(_ segment: inout MemorySegment?) {
+    /// Retains a freed segment as the spare if it is full-sized and no snapshot references it.
+    private mutating func retainAsSpare(_ segment: inout MemorySegment?) {
         guard spare == nil, isKnownUniquelyReferenced(&segment), let segment,
             segment.footprint == MemorySegment.footprint(of: largest)
         else { return }
@@ -320,8 +327,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         mappedBytes += segment.footprint
     }
 
-    /// Called some times a second. Five seconds after the last segment became the spare one, it is
-    /// given back; if it was opened meanwhile, the part of it that is still empty.
+    /// Releases the spare segment about five seconds after it was retained, along with the unused
+    /// pages of open segments, which may have been the spare. Call about ten times per second.
     mutating func tendSpare() {
         spareAge += 1
         guard spareAge == 51 else { return }
@@ -332,9 +339,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     }
 }
 
-/// Copies that survive the process (`SegmentKeeper`).
+/// Persistence of segments in the write-ahead log (`SegmentLog`).
 extension SegmentTable {
-    mutating func keep(with keeper: any SegmentKeeper) {
+    mutating func persist(with keeper: any SegmentKeeper) {
         self.keeper = keeper
         isKeeping = true
     }
@@ -346,7 +353,7 @@ extension SegmentTable {
 
     var hasUnkept: Bool { !unkept.isEmpty }
 
-    /// Hands over all bytes that have no copy yet.
+    /// Passes all bytes not yet written to the log to `body`, and marks them as persisted.
     mutating func keepAll(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {
@@ -372,11 +379,12 @@ extension SegmentTable {
         return dead
     }
 
-    /// The serial that the next segment gets.
+    /// The serial number that the next segment will get.
     var nextSerial: UInt64 { lastSerial + 1 }
 
-    /// From now on a segment is on the disk alone: the index points at nothing in it any more but
-    /// through heads. False while it has bytes without a copy, or when the keeper cannot.
+    /// Spills a sealed segment to disk and releases its memory. The index must refer to its records
+    /// only through stubs. Returns false if the segment has unpersisted bytes or the log cannot map
+    /// it.
     mutating func cool(_ number: Int) -> Bool {
         let state = states[number]
         guard let keeper, let segment = state.segment, !state.isOpen, !state.isUnkept,
@@ -394,7 +402,8 @@ extension SegmentTable {
         return true
     }
 
-    /// A full segment of an earlier life, whose copy is there. Nil when there are too many.
+    /// Adds a sealed segment that a previous boot persisted. Returns its number; nil if segment
+    /// numbers are exhausted.
     mutating func adopt(_ kept: KeptSegment) -> Int? {
         lastSerial = max(lastSerial, kept.serial)
         guard let number = add(kept.segment, kept.serial, .kept) else { return nil }
@@ -411,7 +420,7 @@ extension SegmentTable {
         return number
     }
 
-    /// The copy of a segment that was not adopted may go.
+    /// Marks a persisted segment that was not adopted for deletion from the log.
     mutating func giveUp(_ serial: UInt64) {
         lastSerial = max(lastSerial, serial)
         freed.append(serial)

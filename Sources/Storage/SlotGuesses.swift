@@ -1,8 +1,10 @@
 import GrepvineDistCore
 
-/// The slots that prefetching has found for the latest hashes, so that the look-up that follows
-/// does not search the key index again. A guess is a slot in use, but it may be another key's.
+/// A small cache of the index slots found while prefetching, so that the lookup that follows need
+/// not probe the index again. A cached slot is occupied but may belong to another key, so the
+/// caller must compare keys.
 struct SlotGuesses: ~Copyable {
+    /// A cached slot, valid only while its generation is current.
     private struct Guess {
         var slot: UnsafeMutablePointer<UInt64>?
         var hash = KeyHash(bits: 0)
@@ -29,7 +31,7 @@ struct SlotGuesses: ~Copyable {
         }
     }
 
-    /// Must be called whenever a slot is emptied or a page is freed.
+    /// Invalidates the cache. Must be called whenever a slot is cleared or an index page is freed.
     mutating func removeAll() { generation += 1 }
 
     private static func place(of hash: KeyHash) -> Int { Int(hash.bits % UInt64(count)) }

@@ -1,23 +1,28 @@
-/// How one node's store is laid out. The defaults suit a server; tests make everything small.
+/// Sizes and memory policy of a `RecordStore`. The defaults suit a server; tests use much smaller
+/// values.
 package struct StoreConfiguration: Sendable {
-    /// Bytes of a full-grown memory segment: 4 KiB to 128 MiB.
+    /// The maximum size of a memory segment in bytes, from 4 KiB to 128 MiB.
     package var segmentSize: Int
-    /// Bytes of the first segment. Later ones grow with the store, so that an idle node is small.
+    /// The size of the first segment in bytes. Later segments grow with the store, so that an idle
+    /// node uses little memory.
     package var firstSegmentSize: Int
-    /// Bytes that segments and index may take together; nil for no limit. At the limit a merge
-    /// answers `overloaded`. A quarter of it is headroom for dead bytes and the cleaner.
+    /// The limit for segments and indexes together, in bytes; nil for no limit. At the limit,
+    /// merges return `overloaded`. A quarter is reserved as headroom for dead bytes and compaction.
     package var memoryLimit: Int?
-    /// Values that nobody read go when the limit comes near (E1), so that merges go on.
+    /// Whether values that have not been read recently are evicted near the memory limit, so that
+    /// merges keep succeeding (E1).
     package var evicts: Bool
-    /// Values that nobody read become cold: they leave memory but stay with the segment keeper.
+    /// Whether values that have not been read recently are spilled to disk: they leave memory but
+    /// remain readable from the log.
     package var cools: Bool
-    /// Evictions that are remembered for each partition; nil for as many as the limit allows.
+    /// The number of evicted keys recorded per partition; nil to derive it from the memory limit.
     package var evictionsRemembered: Int?
-    /// Seeds the key index, so that nobody outside can aim keys at one page.
+    /// The seed of the key hash, which prevents clients from crafting keys that collide in one
+    /// index page.
     package var seed: UInt64
-    /// Cache lines of eight slots in an index page before it splits.
+    /// The number of eight-slot cache lines to which an index page grows before it splits.
     package var pageLines: Int
-    /// Bits of the hash that count. All of them, but for tests that want keys to collide.
+    /// A mask applied to key hashes. All ones, except in tests that force collisions.
     package var hashMask: UInt64
 
     package init(
@@ -26,8 +31,8 @@ package struct StoreConfiguration: Sendable {
         pageLines: Int = 32,
         hashMask: UInt64 = .max
     ) {
-        precondition(segmentSize >= 4096 && segmentSize <= 128 << 20, "segment of \(segmentSize)")
-        precondition(pageLines >= 2 && pageLines <= 1024, "page of \(pageLines) lines")
+        precondition(segmentSize >= 4096 && segmentSize <= 128 << 20, "segment size \(segmentSize) is outside the range of 4 KiB to 128 MiB")
+        precondition(pageLines >= 2 && pageLines <= 1024, "index page size \(pageLines) is outside the range of 2 to 1024 lines")
         self.segmentSize = segmentSize
         self.firstSegmentSize = firstSegmentSize
         self.memoryLimit = memoryLimit
@@ -39,6 +44,6 @@ package struct StoreConfiguration: Sendable {
         self.hashMask = hashMask
     }
 
-    /// What is read less goes from memory when there is too much.
+    /// Whether rarely read values leave memory near the limit, by eviction or by spilling.
     var decides: Bool { evicts || cools }
 }

@@ -1,4 +1,4 @@
-/// What one of the databases holds that Redis clients select.
+/// The key counts of one logical Redis database (see `SELECT`).
 package struct DatabaseSize: Sendable, Hashable {
     package var keys = 0
     package var expiring = 0
@@ -9,38 +9,41 @@ package struct DatabaseSize: Sendable, Hashable {
     }
 }
 
-/// What a store holds and what it costs, exactly, in keys and bytes.
+/// Exact key counts and memory usage of a `RecordStore`.
 package struct StoreStatistics: Hashable, Sendable {
-    /// Keys whose newest record is a value, expired ones too until `expire` has seen them.
+    /// The number of keys whose newest record is a value, including expired values that the expiry
+    /// scan has not reached yet.
     package var liveKeys: Int
     package var tombstones: Int
     /// Memory taken by tombstone records, in bytes.
     package var tombstoneBytes: Int
-    /// Values that have an expiry.
+    /// The number of values that have an expiry.
     package var expiringKeys: Int
     package var segments: Int
-    /// Records that the index points at, header and padding too.
+    /// The bytes of live records in memory, including headers and padding.
     package var liveBytes: Int
-    /// Records that were replaced and wait for the cleaner.
+    /// The bytes of replaced or removed records that await compaction.
     package var deadBytes: Int
     package var indexBytes: Int
-    /// Everything taken from the system: segments, a spare one, indexes, sets of dead records.
-    /// Pages of an open segment that no record has reached count, although not touched yet.
+    /// The total bytes allocated: segments, the spare segment, indexes and dead-record bitmaps.
+    /// Includes pages of open segments that have not been touched yet.
     package var allocatedBytes: Int
-    /// Bytes of records that the cleaner has copied since the start.
+    /// The bytes copied by compaction since startup.
     package var copiedBytes: UInt64
-    /// Values that became tombstones by expiry since the start.
+    /// The number of expired values converted to tombstones since startup.
     package var expiredKeys: UInt64
-    /// What the indexes for searches take, and the bytes of segments that they cover.
+    /// The bytes of memory used by search indexes.
     package var searchIndexBytes: Int
+    /// The number of segment bytes covered by search indexes.
     package var searchIndexedBytes: Int
-    /// Values that were let go of for room since the start, and how many of them are known by key.
+    /// Eviction and spill counters since startup.
     package var evictions: EvictionCounts
+    /// The number of evicted keys recorded individually in the eviction history.
     package var evictionsRemembered: Int
     package var evictionMemoryBytes: Int
-    /// Bytes of live records that are on the disk alone; only their keys take memory.
+    /// The bytes of live records spilled to disk. Only their stubs use memory.
     package var coldBytes: Int
-    /// What a live key costs: its record, and its share of the index. What is left of keys that
-    /// were deleted or have expired is no cost of those that live.
+    /// The average bytes per live key: its record plus its share of the key index. Tombstones are
+    /// excluded.
     package var bytesPerKey: Int
 }

@@ -1,30 +1,30 @@
-/// How much of a store's memory tombstones take, those of expired values among them.
+/// The level of memory pressure caused by tombstones, including those of expired values.
 package enum TombstoneCrowding: Comparable, Sendable {
     case none
-    /// Tombstones take so much that they should be purged early.
+    /// Tombstones use enough memory that they should be purged early.
     case much
-    /// Live data will soon lack the room.
+    /// Tombstones will soon leave too little memory for live data.
     case tooMuch
 }
 
 extension RecordStore {
-    /// Bytes that tombstones take, with their places in the index.
+    /// The bytes used by tombstones, including an estimate for their index slots.
     package var tombstoneBytes: Int { totals.tombstoneBytes + totals.tombstones * 12 }
 
-    /// What tombstones take, seen beside live data: `much` is an eighth of all, and a thirty-second
-    /// of the limit at least; `tooMuch` is a sixteenth of it. When live data comes near its bound a
-    /// sixty-fourth is both.
+    /// The current pressure level. It is `high` when tombstones exceed both 1/8 of the used memory
+    /// and 1/32 of the limit, and `critical` when they also exceed 1/16 of the limit. In a nearly
+    /// full store, 1/64 of the limit is already `critical`.
     package var tombstoneCrowding: TombstoneCrowding {
         let limit = configuration.memoryLimit ?? Self.assumedLimit
         let bytes = tombstoneBytes
         guard bytes > limit / 64 else { return .none }
         let used = liveBytes + indexBytes
-        // An eviction makes room by itself.
+        // A store that evicts or spills frees memory by itself.
         if !configuration.decides, used > limit / 16 * 11 { return .tooMuch }
         guard bytes > max(limit / 32, used / 8) else { return .none }
         return bytes > limit / 16 ? .tooMuch : .much
     }
 
-    /// Without a limit tombstones have one all the same.
+    /// The limit against which tombstones are measured when the store has no memory limit.
     private static let assumedLimit = 2 << 30
 }

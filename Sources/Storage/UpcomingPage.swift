@@ -1,15 +1,16 @@
 import CLinux
 
-/// A large page of a segment that records will soon be appended to. The system clears all 2 MiB at
-/// the first touch, which takes milliseconds in a virtual machine: another thread does that ahead.
+/// A huge page of a segment that appends will soon reach. The kernel zeroes all 2 MiB on first
+/// touch, which takes milliseconds in a virtual machine, so another thread prefaults the page.
 package struct UpcomingPage: Hashable, Sendable {
     let address: UInt
 
     static let size: UInt = 2 << 20
 
-    /// The next page, when a record reaches the middle of one; otherwise nil.
+    /// Returns the next huge page if an append crosses the middle of the current one; otherwise
+    /// nil.
     ///
-    /// - Parameter room: bytes from `start` to the end of the segment.
+    /// - Parameter remaining: The number of bytes from `start` to the end of the segment.
     @inline(__always)
     init?(appending count: Int, at start: UnsafeRawPointer, room: Int) {
         let first = UInt(bitPattern: start)
@@ -18,7 +19,7 @@ package struct UpcomingPage: Hashable, Sendable {
         guard address > ahead, address < first + UInt(room) else { return nil }
     }
 
-    /// Has the system provide the memory; on any thread. No byte is read or changed, so it does
-    /// no harm when the segment is written or freed meanwhile.
+    /// Asks the kernel to populate the page; callable from any thread. No byte is read or modified,
+    /// so this is safe even if the segment is written or freed concurrently.
     package func prefault() { grepvine_prefault(address) }
 }

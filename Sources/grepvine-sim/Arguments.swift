@@ -1,12 +1,12 @@
 import GrepvineEngine
 import GrepvineSimulation
 
-/// What a command line that cannot be understood gets as its answer.
+/// An error in the command-line arguments.
 struct UsageError: Error {
     let text: String
 }
 
-/// The command line.
+/// The parsed command-line options of a simulation run.
 struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
@@ -15,7 +15,7 @@ struct Arguments: Sendable {
         """
 
     private(set) var seeds: ClosedRange<UInt64> = 1...200
-    /// Runs that go on at the same time.
+    /// Number of simulations to run in parallel.
     private(set) var jobs = 2
     private(set) var plantedBug: NodeConfiguration.PlantedBug?
     private(set) var isVerbose = false
@@ -38,29 +38,29 @@ struct Arguments: Sendable {
     static func value(
         of flag: String, _ words: inout ArraySlice<String>
     ) throws(UsageError) -> String {
-        guard let value = words.popFirst() else { throw UsageError(text: "\(flag) needs a value") }
+        guard let value = words.popFirst() else { throw UsageError(text: "\(flag) requires a value") }
         return value
     }
 
-    /// `17` or `1..200`.
+    /// Parses a seed or an inclusive range of seeds, such as `17` or `1..200`.
     static func seeds(_ text: String) throws(UsageError) -> ClosedRange<UInt64> {
         let ends = text.split(separator: "..", omittingEmptySubsequences: false)
         guard (1...2).contains(ends.count), let first = UInt64(ends[0]),
             let last = UInt64(ends[ends.count - 1]), first <= last
-        else { throw UsageError(text: "seeds are a number or a range such as 1..200, not \(text)") }
+        else { throw UsageError(text: "invalid seeds '\(text)': expected a number or a range such as 1..200") }
         return first...last
     }
 
     static func count(_ text: String) throws(UsageError) -> Int {
         guard let count = Int(text), (1...64).contains(count) else {
-            throw UsageError(text: "jobs are a number from 1 to 64, not \(text)")
+            throw UsageError(text: "invalid job count '\(text)': expected a number from 1 to 64")
         }
         return count
     }
 
     static func number(_ text: String) throws(UsageError) -> Int {
         guard let number = Int(text), (1...10_000_000).contains(number) else {
-            throw UsageError(text: "\(text) is no number from 1 to 10000000")
+            throw UsageError(text: "invalid value '\(text)': expected a number from 1 to 10000000")
         }
         return number
     }
@@ -74,23 +74,23 @@ struct Arguments: Sendable {
     private static func bug(_ text: String) throws(UsageError) -> NodeConfiguration.PlantedBug {
         if let bug = NodeConfiguration.PlantedBug(rawValue: text) { return bug }
         let names = NodeConfiguration.PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")
-        throw UsageError(text: "planted bugs are \(names), not \(text)")
+        throw UsageError(text: "unknown planted bug '\(text)': expected one of \(names)")
     }
 
     static func printHelp() -> Int32 {
         print(
             """
-            Runs whole clusters of virtual nodes under faults and checks what they promise.
+            Runs deterministic simulations of a cluster under faults and checks its guarantees.
 
             \(usage)
 
-              --seed N            run one seed; what happened is printed when it fails
-              --seeds A..B        run these, 1..200 unless told otherwise
-              --jobs N            seeds that run at the same time, 2
-              --planted-bug NAME  break the nodes on purpose, to see that it is found
-              --verbose           print what happened in each run
+              --seed N            run one seed, and print its trace if it fails
+              --seeds A..B        run a range of seeds (default: 1..200)
+              --jobs N            number of seeds to run in parallel (default: 2)
+              --planted-bug NAME  enable a deliberate bug to verify that the checkers find it
+              --verbose           print the trace of every run
 
-            grepvine-sim membership --help tells about experiments with the membership alone.
+            See grepvine-sim membership --help for experiments with the gossip protocol.
             """)
         return 0
     }

@@ -1,7 +1,9 @@
 import GrepvineSimulation
 
-/// `grepvine-sim membership`: experiments with the membership protocol alone, as tables.
+/// The `grepvine-sim membership` command, which runs an experiment on the gossip protocol and
+/// prints a table.
 struct MembershipCommand: Sendable {
+    /// The experiments that can be named on the command line.
     enum Experiment: String, CaseIterable {
         case crash, traffic, lifeguard, partition, restart, apart
     }
@@ -16,13 +18,12 @@ struct MembershipCommand: Sendable {
 
         \(usage)
 
-          crash      how soon a crash is suspected, known, and known to everybody
-          traffic    packets and bytes for each node and second while all is well
-          lifeguard  healthy nodes declared dead while others stall, with and without Lifeguard
-          partition  halves apart for --seconds, then one view within 30 s, for every seed
-          restart    all killed at once and started again: no ghosts, for every seed
-          apart      halves that started while the network was cut between them, for every seed
-
+          crash      time until a crash is suspected, declared, and known to all nodes
+          traffic    packets and bytes per node per second in a healthy cluster
+          lifeguard  false positives while some nodes stall, with and without Lifeguard
+          partition  split the cluster for --seconds; views must converge within 30 s
+          restart    kill and restart all nodes at once; no stale members may remain
+          apart      start two halves during a partition; views must converge once it heals
         """
 
     private var experiment: Experiment?
@@ -54,7 +55,7 @@ struct MembershipCommand: Sendable {
         }
     }
 
-    /// 0 when everything held, 1 when something did not.
+    /// Runs the experiment and returns the exit code: 0 if it passed, 1 if it failed.
     func run() async -> Int32 {
         switch experiment {
         case nil: print(Self.help)
@@ -110,7 +111,7 @@ struct MembershipCommand: Sendable {
         print(StallExperiment.table(rows, runs: runs))
     }
 
-    /// One line for all seeds, and each that failed.
+    /// Runs a healing experiment for every seed, and prints a summary and the failed seeds.
     private func heal(_ run: @escaping @Sendable (UInt64) -> Duration?) async -> Int32 {
         let times = await concurrently(Array(seeds)) { ($0, run($0)) }
         let failed = times.filter { $0.1 == nil }.map(\.0).sorted()

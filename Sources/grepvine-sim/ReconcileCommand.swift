@@ -1,17 +1,17 @@
 import GrepvineSimulation
 
-/// `grepvine-sim reconcile`: what two owners send until they hold the same, as a table.
+/// The `grepvine-sim reconcile` command, which prints the bytes that anti-entropy needs to
+/// synchronise two replicas.
 struct ReconcileCommand: Sendable {
     private static let usage = """
         usage: grepvine-sim reconcile [--entries N] [--differences N,…] [--seed N]
         """
 
     private static let help = """
-        Two owners hold the same entries; some more come to one or the other. Prints the bytes that
-        both send until each has all of them.
+        Starts two replicas with the same entries, adds new entries to one or the other, and
+        prints the bytes that anti-entropy sends until both are in sync.
 
         \(usage)
-
         """
 
     private var entries = 1_000_000
@@ -33,7 +33,7 @@ struct ReconcileCommand: Sendable {
         }
     }
 
-    /// 0 when the owners became the same.
+    /// Runs the experiment and returns the exit code: 0 if the replicas converged, otherwise 1.
     func run() -> Int32 {
         if isHelp {
             print(Self.help)

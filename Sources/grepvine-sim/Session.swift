@@ -7,8 +7,8 @@ import GrepvineSimulation
     import Glibc
 #endif
 
-/// Runs the seeds of a command line and says how it went: progress and failures on stderr, one line
-/// of results on stdout.
+/// Runs the requested seeds in parallel. Progress and failures go to stderr, and the summary goes
+/// to stdout.
 struct Session {
     private let arguments: Arguments
     private let began = Self.seconds
@@ -25,8 +25,8 @@ struct Session {
 
     init(_ arguments: Arguments) { self.arguments = arguments }
 
-    /// The exit code: 0 when every promise held, 1 when one was broken. With a planted bug the
-    /// first broken promise ends the run.
+    /// Runs the seeds and returns the exit code: 0 if all passed, 1 if any had a violation. With a
+    /// planted bug, no new seed starts after the first violation.
     mutating func run() async -> Int32 {
         var options = SimulationOptions()
         options.plantedBug = arguments.plantedBug

@@ -4,7 +4,7 @@
     import Glibc
 #endif
 
-/// Progress and failures, unbuffered; results go to stdout.
+/// Unbuffered writer for standard error, used for progress and failures.
 enum StandardError {
     static func write(_ text: String) {
         var rest = Array(text.utf8)[...]

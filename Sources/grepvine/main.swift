@@ -1,6 +1,6 @@
 import Glibc
 
-// A reader that goes away is an error to handle, not a signal to die of.
+// Ignore SIGPIPE, so that a closed pipe is reported as EPIPE instead of killing the process.
 signal(SIGPIPE, SIG_IGN)
 let code = await CommandLineTool.run(.ofProcess, on: .process())
 exit(code.rawValue)

@@ -1,25 +1,27 @@
-// Lua 5.1 for one short script at a time, within bounds. Errors in Lua jump over whatever stands on
-// the stack of calls, which Swift functions must not: every function here that may raise one is C.
+// A sandboxed Lua 5.1 interpreter with memory and instruction limits. Lua raises errors with
+// longjmp, which must not cross Swift frames, so every function that can raise one is written in C.
 #pragma once
 #include <lua.h>
 #include <stddef.h>
 
-/// Does one `redis.call`: reads `count` strings from the stack, from 1 on, and pushes its result.
-/// A name that begins with a space is a function of a library: other kinds of values may stand
-/// behind it, and it may push several. Returns 1 when that is the text of an error, otherwise 0.
+/// Callback that executes one `redis.call`. It reads `count` strings from stack index 1 onwards and
+/// pushes the result. A name that starts with a space denotes a library function, which may take
+/// arguments of any type and push several results. Returns 1 if it pushed an error message,
+/// otherwise 0.
 typedef int (*grepvine_lua_call)(void *context, lua_State *state, int count);
 
 typedef struct grepvine_lua grepvine_lua;
 
-/// An interpreter with the libraries for tables, strings and numbers and nothing that touches the
-/// world; null without memory. The script may take `memory` bytes and `steps` instructions.
+/// Creates an interpreter with the table, string and math libraries and no I/O. A script may use at
+/// most `memory` bytes and `steps` instructions. Returns null if allocation fails.
 grepvine_lua *grepvine_lua_open(size_t memory, int steps, grepvine_lua_call call, void *context);
 void grepvine_lua_close(grepvine_lua *lua);
 lua_State *grepvine_lua_state(grepvine_lua *lua);
 
-/// Runs a script and leaves its result on the stack. Returns 1 when that is the text of an error,
-/// otherwise 0.
+/// Runs a script and leaves its result on the stack. Returns 1 if the result is an error, otherwise
+/// 0.
 int grepvine_lua_run(grepvine_lua *lua, const char *text, size_t length);
 
-/// Only reads a script. Returns 1 when it is none, and the text of the error lies on the stack.
+/// Compiles a script without running it. On a syntax error, returns 1 and leaves the message on the
+/// stack.
 int grepvine_lua_check(grepvine_lua *lua, const char *text, size_t length);

@@ -2,74 +2,80 @@ import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// One request on its way through the engine, and the place where its answer arrives.
+/// A request in progress: its target, deadline, retry state and eventual reply.
 final class Call: @unchecked Sendable {
-    // Sendable: `reply` is touched under the lock, `isCancelled` is atomic, and what stands below
-    // "the engine's own" is touched by the engine's thread only.
+    // Sendable: `state` is guarded by the lock, `cancelled` is atomic, and the other mutable
+    // properties are accessed only by the dispatcher thread.
 
-    /// Where a request may go.
+    /// The nodes that may receive a request.
     enum Target: Hashable {
         /// An owner of the partition, or any node when no owner can be reached.
         case owner(Partition)
-        /// Any node; that one first, when it is given.
+        /// Any node, preferring `first` if it is given.
         case anyNode(first: Address?)
         case node(Address)
-        /// The connection that opened a stream, and no other.
+        /// Only the connection with this token, on which a grep stream was opened.
         case connection(UInt64)
     }
 
+    /// The result of a call, with the connection and cluster time at which it arrived.
     struct Reply: Sendable {
         var result: Result<Response, Failure>
-        /// The connection that it came on, 0 for none.
+        /// The token of the connection that delivered the reply, or 0 if there is none.
         var connection: UInt64 = 0
-        /// The cluster's time when it came; nil when no node has answered yet.
+        /// The cluster time at completion; nil if no node has replied yet.
         var time: WallTime?
     }
 
+    /// The handover of the reply from the dispatcher thread to the waiting task.
     private enum State {
         case pending
         case awaited(CheckedContinuation<Reply, Never>)
         case done(Reply)
     }
 
-    /// Changes to the same write under the version of an attempt that may have happened (W4), and
-    /// back when it has not.
+    /// The request to send. A write is pinned to the version of an attempt that may have been
+    /// applied (W4), and unpinned if that attempt turns out to have had no effect.
     private(set) var request: Request
-    /// The client itself named the earlier attempt, not its caller.
+    /// True if the client, rather than the application, pinned the write to an earlier attempt.
     private var isOwnRetry = false
     let target: Target
     let timeout: Duration
     let deadline: Instant
-    /// Not counted against the bound on calls: the client's own housekeeping.
+    /// True for the client's own requests, such as a topology refresh, which are exempt from
+    /// `maxInFlight`.
     let isInternal: Bool
     private let lock = Lock()
     private var state = State.pending
     private let cancelled = Atomic(false)
 
-    // The engine's own.
+    // Accessed only by the dispatcher thread.
     @safe @exclusivity(unchecked) var place = Place.nowhere
-    /// Nodes that are not to be asked again for this call.
+    /// The nodes that this call has tried and must not try again.
     var tried: [Address] = []
-    /// Why some of them could not be reached.
+    /// The connection failures of the tried nodes that could not be reached.
     var reasons: [Failure] = []
-    /// Whether the client may still coordinate it by itself.
+    /// Whether the client may still coordinate this call itself, as a fan-out.
     var mayFanOut = true
-    /// The stamp of an attempt that may lie at an owner: the next one must be above it.
+    /// The timestamp of an earlier attempt that an owner may have stored. The next attempt must use
+    /// a higher one.
     var floor: HybridClock?
-    /// How often it was put on a connection.
+    /// The number of times the request has been written to a connection.
     var sends = 0
-    /// The last reason not to answer, in case no attempt is left.
+    /// The most recent failure, which is reported if no attempts remain.
     var lastFailure: Failure?
 
+    /// The stage that a call has reached in the dispatcher.
     enum Place {
         case nowhere
-        /// Waits for a topology.
+        /// The call is waiting for a topology refresh.
         case parked
-        /// Waits for a connection to be ready.
+        /// The call is waiting for the link to connect.
         case queued(Link)
-        /// `start` is where its frame begins in the stream of bytes of the connection.
+        /// The call is waiting for a reply. `start` is the offset of its frame in the connection's
+        /// output stream.
         case sent(Link, id: UInt64, start: UInt64)
-        /// The client coordinates it by itself.
+        /// The client is coordinating the call itself.
         case fanned(FanOut)
         case done
     }
@@ -89,7 +95,7 @@ final class Call: @unchecked Sendable {
 
     func markCancelled() { cancelled.store(true, ordering: .releasing) }
 
-    /// The first answer counts.
+    /// Stores the reply and resumes the waiting task. Only the first reply has an effect.
     func complete(_ reply: Reply) {
         let waiter = lock.withLock { () -> CheckedContinuation<Reply, Never>? in
             switch state {
@@ -105,7 +111,7 @@ final class Call: @unchecked Sendable {
         waiter?.resume(returning: reply)
     }
 
-    /// Waits for the answer. One waiter at a time.
+    /// Waits for the reply. At most one task may wait at a time.
     func reply() async -> Reply {
         await withCheckedContinuation { waiter in
             let ready = lock.withLock { () -> Reply? in
@@ -121,8 +127,8 @@ final class Call: @unchecked Sendable {
 extension Call {
     var isRead: Bool { request.isRead }
 
-    /// From now on the call only brings `version` to the owners that lack it, if it is a write that
-    /// names no earlier attempt yet.
+    /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on
+    /// other requests, or on a `set` that is already a retry.
     func retry(_ version: Version) {
         guard
             case .set(let key, let value, let type, let expiration, let level, nil) = request
@@ -131,8 +137,8 @@ extension Call {
         isOwnRetry = true
     }
 
-    /// After the attempt that the client made by itself turned out never to have taken effect: true
-    /// when the call is a new write again.
+    /// Undoes `pinVersion` once the pinned attempt is known to have had no effect. Returns true if
+    /// the call is a new write again.
     func forgetAttempt() -> Bool {
         guard isOwnRetry,
             case .set(let key, let value, let type, let expiration, let level, _) = request

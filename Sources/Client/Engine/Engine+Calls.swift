@@ -1,10 +1,10 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Where each call goes, and how it ends.
+/// Sending, retrying and completing calls.
 extension Engine {
-    /// Places everything in the backlog. Placing may fail links, which puts their calls back, but
-    /// each call has a bounded number of nodes to try.
+    /// Routes every call in the backlog. Routing may fail a link, which returns its calls to the
+    /// backlog; the loop ends because each call has a bounded number of nodes to try.
     func placeBacklog() {
         var calls: [Call] = []
         while !backlog.isEmpty {
@@ -30,7 +30,7 @@ extension Engine {
 
     private func place(_ call: Call, onConnection token: UInt64) {
         if let link = linksByToken[token], link.state == .ready { return put(call, on: link) }
-        finish(call, Failure(.disconnected, "the connection that the stream came on has ended"))
+        finish(call, Failure(.disconnected, "the connection of the grep stream was closed"))
     }
 
     private func put(_ call: Call, on link: Link) {
@@ -39,8 +39,8 @@ extension Engine {
                 call,
                 Failure(
                     .overloaded,
-                    "\(link.load) calls are under way to \(link.address), the limit is "
-                        + "\(configuration.maxInFlight) (maxInFlight); nothing was sent"))
+                    "\(link.load) calls are in flight to \(link.address), the limit is"
+                        + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
         }
         wake(at: call.deadline)
         guard link.state != .ready else { return send(call, on: link) }
@@ -51,7 +51,7 @@ extension Engine {
         }
     }
 
-    /// Puts the frame into the output of a link that is ready.
+    /// Appends the call's request frame to the output buffer of a connected link.
     func send(_ call: Call, on link: Link) {
         guard let connection = link.connection else { return }
         writer.clear()
@@ -70,8 +70,8 @@ extension Engine {
                 call,
                 Failure(
                     .overloaded,
-                    "\(connection.output.count) bytes wait for \(link.address), which does not "
-                        + "read; nothing was sent"))
+                    "the output buffer for \(link.address) is full"
+                        + " (\(connection.output.count) bytes); nothing was sent"))
         }
         lastRequest += 1
         call.sends += 1
@@ -85,22 +85,22 @@ extension Engine {
         markDirty(link)
     }
 
-    /// Milliseconds for the node: a little less than we wait, so that its own answer to a timeout,
-    /// which knows more, still arrives.
+    /// Returns the deadline to send to the node, in milliseconds. It is slightly shorter than the
+    /// client's, so that the node's more detailed timeout error arrives in time.
     static func wireDeadline(_ remaining: Duration) -> UInt32 {
         let nanoseconds = remaining.wholeNanoseconds
         let margin = min(nanoseconds / 10, 50_000_000)
         return UInt32(clamping: max(1, (nanoseconds - margin) / 1_000_000))
     }
 
-    /// A node answered.
+    /// Completes a call with a node's response, or retries it if the failure allows that.
     func answered(_ call: Call, _ response: Response, from link: Link) {
         guard case .failure(let failure) = response else {
             return finish(call, .init(result: .success(response), connection: link.token))
         }
         call.lastFailure = failure
         switch failure.code {
-        // Another node can, or has a clock that is right.
+        // Another node may be ready, or have a correct clock.
         case .notReady where failure.isDefinite || call.isRead, .clockSkew where failure.isDefinite:
             call.tried.append(link.address)
             backlog.append(call)
@@ -116,7 +116,8 @@ extension Engine {
         }
     }
 
-    /// The connection of a call that was sent is gone: once more if that is safe (W4).
+    /// Handles a sent call whose connection was lost. The call is retried only if it is a read or
+    /// none of its bytes were transmitted (W4).
     func lost(_ call: Call, start: UInt64, on link: Link, _ connection: Connection, _ why: Failure)
     {
         call.place = .nowhere
@@ -135,7 +136,7 @@ extension Engine {
         switch call.place {
         case .sent(let link, _, _):
             failure = Failure(
-                .timedOut, "\(link.address) did not answer within \(call.timeout)",
+                .timedOut, "\(link.address) did not reply within \(call.timeout)",
                 isDefinite: call.isRead)
             withdraw(call)
             link.silentTimeouts += 1
@@ -147,7 +148,7 @@ extension Engine {
             )
         case .fanned(let fanOut):
             failure = Failure(
-                .timedOut, "too few owners answered within \(call.timeout)",
+                .timedOut, "too few owners replied within \(call.timeout)",
                 isDefinite: call.isRead, version: fanOut.write?.version)
         default:
             let why = call.lastFailure.map { ": \($0.cause)" } ?? ""
@@ -158,10 +159,10 @@ extension Engine {
     }
 
     private static func silent(_ link: Link) -> Failure {
-        Failure(.unavailable, "\(link.address) answers nothing")
+        Failure(.unavailable, "\(link.address) is not responding")
     }
 
-    /// The caller does not wait any more.
+    /// Fails a call whose task was cancelled. A write that was already sent may have been applied.
     func abandon(_ call: Call) {
         var failure = Failure.taskCancelled
         switch call.place {
@@ -172,7 +173,7 @@ extension Engine {
     }
 
     func finish(_ call: Call, _ failure: Failure) {
-        // The attempt that the client made by itself may lie at an owner.
+        // An owner may have stored the client's earlier fan-out attempt, so the outcome is unknown.
         let failure = failure.isDefinite && call.floor != nil ? failure.indefinite : failure
         finish(call, .init(result: .failure(failure)))
     }
@@ -187,7 +188,7 @@ extension Engine {
         if call === refresh { refreshed(reply.result) }
     }
 
-    /// Takes a call out of wherever it waits. A late answer to it is ignored.
+    /// Removes a call from the queue, link or fan-out that holds it. A late reply is then ignored.
     private func withdraw(_ call: Call) {
         switch call.place {
         case .nowhere, .done: return
@@ -200,7 +201,7 @@ extension Engine {
         call.place = .nowhere
     }
 
-    /// Every node that could be asked was asked.
+    /// Returns the failure to report for a call that has no nodes or attempts left.
     private func exhausted(_ call: Call) -> Failure {
         if let failure = call.lastFailure { return failure }
         if let decisive = call.reasons.first(where: { $0.code != .unavailable }) { return decisive }

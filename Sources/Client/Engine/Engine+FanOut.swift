@@ -1,15 +1,16 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Starting and ending operations that the client coordinates by itself: one round trip to the
-/// owners instead of two through one of them (docs/decisions/0008). Whatever is not the plain case
-/// goes the long way, through an owner, which keeps every promise.
+/// Client-coordinated reads and writes (fan-outs). Contacting the owners directly takes one round
+/// trip instead of two through a coordinator (decision 0008). Anything but the common case falls
+/// back to a coordinating owner, which provides the same guarantees.
 extension Engine {
-    /// After an owner refused our stamps, or we theirs, nodes stamp our writes for so long (V3).
+    /// How long nodes assign the timestamps of this client's writes after either side has rejected
+    /// the other's timestamp for clock skew (V3).
     private static let stampPause = Duration.seconds(1)
 
-    /// True when the call is on its way. Tried once per call, and only at a level that the call
-    /// names.
+    /// Starts a fan-out for the call if possible, and returns whether it did. Each call is tried
+    /// once, and only if it specifies a consistency level.
     func fanOut(_ call: Call) -> Bool {
         guard call.mayFanOut, case .direct = configuration.routing,
             case .owner(let partition) = call.target
@@ -28,7 +29,8 @@ extension Engine {
             case .never, .keep: break
             case .at(let time): expiry = time
             case .after(let time):
-                // From the stamp on, as nodes count it: only when ours says what theirs would.
+                // Nodes measure a TTL from the write's timestamp, so the client's must be close to
+                // cluster time.
                 guard isRight(version.clock.wall) else { return false }
                 expiry = version.clock.wall + time
             }
@@ -39,7 +41,8 @@ extension Engine {
         }
     }
 
-    /// Owners without a connection are dialled, for the next call.
+    /// Returns the owners of a partition, or nil if a fan-out cannot use them. Starts connecting to
+    /// disconnected owners for later calls.
     private func owners(of partition: Partition) -> OwnerGroup? {
         let group =
             ownerGroups[partition] ?? topology.map { ownerGroups.make(partition, $0, memberLinks) }
@@ -62,24 +65,24 @@ extension Engine {
         return true
     }
 
-    /// The order in which a read asks owners; nil when too few can be asked.
+    /// Returns the order in which a read contacts the owners, or nil if too few are usable.
     private func order(of group: OwnerGroup, taking size: Int, _ level: Consistency) -> OwnerOrder?
     {
         let links = group.preferred.links
         if links.allSatisfy({ canTake(size, $0) && !$0.isSilent }) {
-            // A preferred owner that evicts has to see what is read (E1).
+            // The preferred owner needs to see the reads if it evicts or spills values (E1).
             let isFree = level != .one && links.allSatisfy { $0.keepsAllInMemory }
             return isFree ? group.order(for: fanOuts.nextID) : group.preferred
         }
         let usable = links.filter { canTake(size, $0) }
         guard usable.count >= max(1, level.needed(of: links.count)) else { return nil }
-        // Who said nothing lately comes last, so that its silence costs the first readers only.
+        // Unresponsive owners go last, so that only the first reads wait for their timeout.
         let rest = links.filter { link in !usable.contains { $0 === link } }
         return OwnerOrder(usable.filter { !$0.isSilent } + usable.filter(\.isSilent) + rest)
     }
 
-    /// Only when every owner can be reached: a coordinator that is a node goes on trying for those
-    /// that miss the write.
+    /// Starts a write fan-out, but only if every owner is reachable. Otherwise a node must
+    /// coordinate, because it keeps retrying the owners that miss the write.
     private func write(
         _ record: Record, _ level: Consistency, _ call: Call, _ owners: OwnerOrder
     ) -> Bool {
@@ -95,7 +98,8 @@ extension Engine {
             if link.takesBatches, bytes.count <= ClientBatch.longestItem {
                 if link.writes.add(fanOut.id, bytes) { closeBatches(of: link) }
             } else {
-                // Writes arrive in the order of their stamps, or the earlier ones would be refused.
+                // Writes must arrive in timestamp order, or the owner would reject the earlier
+                // ones.
                 closeBatches(of: link)
                 link.connection?.output.appendWrite(header(.write, of: fanOut), record: bytes)
             }
@@ -119,13 +123,13 @@ extension Engine {
         return fanOut
     }
 
-    /// Asks the first owner that was not asked yet.
+    /// Sends the read to the next owner that has not been contacted.
     func sendRead(of fanOut: FanOut, wantsValue: Bool) {
         let link = fanOut.askNext(forValue: wantsValue)
         let key = fanOut.key.bytes
         markDirty(link)
         guard link.takesBatches, key.count <= ClientBatch.longestItem,
-            // Only an answer of its own says whether the version that the reader knows was deleted.
+            // A batched reply cannot say whether the version `atLeast` was deleted.
             fanOut.read?.atLeast == .zero
         else {
             link.connection?.output.appendRead(
@@ -136,22 +140,23 @@ extension Engine {
         if isFull { closeBatches(of: link) }
     }
 
-    /// The header of a question that has a frame of its own.
+    /// Returns the frame header for an unbatched fan-out request.
     private func header(_ kind: FrameKind, of fanOut: FanOut) -> FrameHeader {
         FrameHeader(
             kind: kind.rawValue, requestID: fanOut.id, epoch: topology?.epoch ?? 0,
             clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.call.deadline - now))
     }
 
-    /// Whether a time is about what the cluster's clocks say.
+    /// Returns whether `time` is within the clock skew tolerance of the cluster time.
     private func isRight(_ time: WallTime) -> Bool {
         guard let clusterTime else { return false }
         return abs((time - clusterTime).wholeMilliseconds)
             <= VersionClock.tolerance.wholeMilliseconds
     }
 
-    /// Learns a clock from a frame. Between a clock that we may not follow and ours, versions would
-    /// be below what is stored: then nodes had better stamp.
+    /// Advances the client's hybrid logical clock to a timestamp from a node. If the timestamp is
+    /// too far ahead to adopt, the client's versions would be lower than stored ones, so nodes
+    /// assign the timestamps for a while.
     func observe(_ stamp: UInt64) {
         guard stamp > clock.latest.rawValue else { return }
         if !clock.observe(HybridClock(rawValue: stamp), at: SystemClock.wall()) { pauseStamps() }
@@ -159,8 +164,8 @@ extension Engine {
 
     func pauseStamps() { stampsAgain = now + Self.stampPause }
 
-    /// Forgets the questions that are open; late answers to them are ignored. Not those of a write
-    /// that has just been answered: whoever gives none has missed it.
+    /// Ends a fan-out and ignores its late replies. An acknowledged write keeps waiting for the
+    /// remaining owners, to find out which of them missed it.
     func drop(_ fanOut: FanOut) {
         if fanOut.isAnswered { return linger(fanOut) }
         forget(fanOut)

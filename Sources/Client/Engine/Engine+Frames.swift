@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// What comes in on a connection, and the greeting that opens it.
+/// The connection handshake and the handling of incoming frames.
 extension Engine {
     func greet(_ link: Link, _ connection: Connection) {
         let hello = Hello(
@@ -15,33 +15,34 @@ extension Engine {
         switch connection.fill() {
         case .read: (link.silentTimeouts, link.isSilent) = (0, false)
         case .wouldBlock: return
-        case .full: return fail(link, Self.unreachable(link, "it sent more than it was asked for"))
-        case .closed: return fail(link, Self.unreachable(link, "it closed the connection"))
-        case .failed: return fail(link, Self.unreachable(link, "the connection broke"))
+        case .full: return fail(link, Self.unreachable(link, "input buffer limit exceeded"))
+        case .closed: return fail(link, Self.unreachable(link, "connection closed by the node"))
+        case .failed: return fail(link, Self.unreachable(link, "connection failed while receiving"))
         }
         while link.connection === connection, takeFrame(link, connection) {}
-        // One unusually large answer must not be paid for as long as the connection lives.
+        // Release the memory of an unusually large reply instead of holding it until the connection
+        // closes.
         connection.shrink(keeping: Self.keptMemory)
         decompressor.shrink(keeping: Self.keptMemory)
     }
 
     private static let keptMemory = 1 << 20
 
-    /// False when there is no whole frame.
+    /// Decodes and handles one frame. Returns false if the next frame is incomplete or invalid.
     private func takeFrame(_ link: Link, _ connection: Connection) -> Bool {
         // Safe: `readable` is valid until the input changes, which only `consume` below does.
         let bytes = unsafe UnsafeRawBufferPointer(connection.input.readable)
         switch unsafe decoder.decode(bytes) {
         case .needMore: return false
         case .invalid(let error):
-            fail(link, Self.unreachable(link, "it does not speak Grepvine's protocol: \(error)"))
+            fail(link, Self.unreachable(link, "invalid Grepvine RPC frame: \(error)"))
             return false
         case .frame(let header, let body, let length):
             do {
                 let body = unsafe try inflated(header, body)
                 unsafe try take(header, body, link)
             } catch {
-                fail(link, Self.unreachable(link, "it sent a malformed message: \(error)"))
+                fail(link, Self.unreachable(link, "malformed message: \(error)"))
             }
             connection.input.consume(length)
             return true
@@ -71,9 +72,9 @@ extension Engine {
         case (.ready, .writeReply), (.ready, .readReply), (.ready, .written), (.ready, .versions),
             (.ready, .values):
             guard unsafe onOwnerFrame(header, body, on: link) else {
-                throw .invalid("an owner's answer")
+                throw .invalid("a replica reply")
             }
-        default: throw .invalid("a frame of another kind than \(header.kind)")
+        default: throw .invalid("a frame kind other than \(header.kind)")
         }
     }
 
@@ -82,7 +83,7 @@ extension Engine {
             call.place = .nowhere
             return answered(call, response, from: link)
         }
-        // A late answer. Nobody waits for it, but a stream that it opened must be closed.
+        // The call has already ended, but a grep stream that it opened on the node must be closed.
         guard link.orphans.remove(id) != nil, case .hits(let batch) = response,
             batch.summary == nil
         else { return }
@@ -113,14 +114,15 @@ extension Engine {
         hint(epoch: welcome.epoch, at: link.address)
     }
 
-    /// Why we don't want to talk to a node that wants to talk to us.
+    /// Checks a node's protocol version, cluster name and cluster ID. Returns nil if they are
+    /// acceptable.
     private func objection(to welcome: Welcome, from link: Link) -> Failure? {
         guard ProtocolVersion.supported.contains(welcome.protocolVersion) else {
             let ours = ProtocolVersion.supported
             return Failure(
                 .unsupportedProtocol,
-                "\(link.address) chose protocol version \(welcome.protocolVersion), this client "
-                    + "speaks \(ours.lowerBound) to \(ours.upperBound)")
+                "\(link.address) chose protocol version \(welcome.protocolVersion), this"
+                    + " client supports \(ours.lowerBound) to \(ours.upperBound)")
         }
         if let expected = configuration.cluster, expected != welcome.cluster {
             return Failure(
@@ -129,8 +131,8 @@ extension Engine {
                     + "cluster \"\(expected)\"")
         }
         guard let topology, let id = welcome.clusterID, id != topology.clusterID else { return nil }
-        // A cluster that was formed anew has another id. As long as a node of the old one
-        // answers, this is a stranger; afterwards it is the cluster.
+        // A re-formed cluster has a new ID. Reject it while any node of the old cluster is
+        // connected; otherwise discard the old topology and accept it.
         guard links.values.contains(where: { $0.state == .ready }) else {
             self.topology = nil
             memberLinks = []
@@ -138,13 +140,14 @@ extension Engine {
         }
         return Failure(
             .wrongCluster,
-            "\(link.address) belongs to cluster \"\(welcome.cluster)\" (\(id)), this client talks "
-                + "to cluster \"\(topology.cluster)\" (\(topology.clusterID))")
+            "\(link.address) belongs to cluster \"\(welcome.cluster)\" (\(id)), this"
+                + " client is connected to cluster \"\(topology.cluster)\""
+                + " (\(topology.clusterID))")
     }
 
     private static func refusal(_ link: Link, _ failure: Failure) -> Failure {
         var failure = failure
-        failure.message = "\(link.address) refused: \(failure.message)"
+        failure.message = "\(link.address) rejected the handshake: \(failure.message)"
         return failure
     }
 }

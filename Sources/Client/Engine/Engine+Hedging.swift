@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Reads that take longer than usual are asked of one more owner (R3).
+/// Hedged reads: a read that exceeds the owners' tail latency is sent to one more owner (R3).
 extension Engine {
     func planHedge(of fanOut: FanOut) {
         fanOut.began = now
@@ -8,15 +8,15 @@ extension Engine {
         hedgeBudget.earn()
         var usual: Int64 = 0
         for place in 0..<fanOut.asked { usual = max(usual, fanOut.links[place].tail.nanoseconds) }
-        // A millisecond on top, so that no timer fires while answers come as fast as they can.
+        // Add a millisecond, so that the timer does not fire while replies arrive at full speed.
         let late = Instant(nanoseconds: now.nanoseconds + usual + 1_000_000)
-        // Then silence is noticed anyway.
+        // No hedge is scheduled if the owner timeout would fire first.
         guard late < fanOut.due else { return }
         fanOut.late = late
         nextHedge = min(nextHedge, late)
     }
 
-    /// Looks at all reads that are under way, at most once in a millisecond.
+    /// Hedges every read in flight that is overdue. Runs at most once per millisecond.
     func hedgeLateReads() {
         var next = Instant.distantFuture
         for fanOut in fanOuts.all {
@@ -25,7 +25,7 @@ extension Engine {
         nextHedge = max(next, now + TailLatency.floor)
     }
 
-    /// Whoever answers first counts.
+    /// Sends the read to one more owner if the hedge budget allows. The first reply is used.
     private func hedge(_ fanOut: FanOut) {
         fanOut.late = .distantFuture
         guard fanOut.began != nil, fanOut.read?.canHedge == true,

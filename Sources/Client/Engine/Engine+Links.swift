@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Making, feeding and losing connections.
+/// Opening, polling and closing connections.
 extension Engine {
     func connect(_ link: Link) {
         lastToken += 1
@@ -19,7 +19,7 @@ extension Engine {
             let found = Result { () throws(SocketError) in try Resolver.resolve(address) }
             _ = resolutions.post(Resolution(token: token, found: found))
         }
-        if !isStarted { fail(link, Failure(.unavailable, "\(address): no thread to resolve it")) }
+        if !isStarted { fail(link, Failure(.unavailable, "\(address): cannot start a DNS resolver thread")) }
     }
 
     func resolved(_ resolution: Resolution) {
@@ -32,9 +32,9 @@ extension Engine {
         }
     }
 
-    /// Tries the addresses that are left, in their order.
+    /// Starts connecting to the host's next resolved address, and fails the link if none is left.
     private func open(_ link: Link) {
-        var reason = "the name has no address"
+        var reason = "the host name resolved to no address"
         while !link.alternatives.isEmpty {
             let peer = link.alternatives.removeFirst()
             do throws(SocketError) {
@@ -80,19 +80,20 @@ extension Engine {
         }
     }
 
-    /// An attempt took too long, or the pause before the next one is over.
+    /// Handles a link's timer: fails an attempt that timed out, or reconnects after the backoff.
     func attend(_ link: Link) {
         switch link.state {
         case .idle: connect(link)
         case .resolving, .connecting, .greeting:
             fail(
                 link,
-                Self.unreachable(link, "no connection within \(configuration.connectTimeout)"))
+                Self.unreachable(link, "connection timed out after \(configuration.connectTimeout)"))
         case .ready: break
         }
     }
 
-    /// Ends the connection or the attempt. Its calls go elsewhere when that is safe.
+    /// Closes a failed connection or attempt and starts its backoff. Its calls are rerouted if that
+    /// is safe.
     func fail(_ link: Link, _ failure: Failure) {
         let wasReady = link.state == .ready
         let sent = link.inFlight.sorted { $0.key < $1.key }
@@ -125,7 +126,7 @@ extension Engine {
         forgetIfUnused(link)
     }
 
-    /// Drops the connection and forgets its calls.
+    /// Closes the connection and resets the link, without completing its calls.
     func close(_ link: Link) {
         discard(link)
         linksByToken[link.token] = nil
@@ -145,7 +146,7 @@ extension Engine {
 
     private func discard(_ link: Link) {
         guard let connection = link.connection else { return }
-        // Only a descriptor that is not registered could fail here, and closing forgets it too.
+        // Removal fails only for an unregistered descriptor, and closing unregisters it anyway.
         try? poller.remove(connection.descriptor)
         connection.close()
         link.connection = nil
@@ -164,7 +165,7 @@ extension Engine {
     }
 }
 
-/// Output goes out once per turn, however many calls it holds.
+/// Output batching: each connection is flushed at the end of an event loop iteration, not per call.
 extension Engine {
     func markDirty(_ link: Link) {
         guard !link.isDirty else { return }
@@ -181,7 +182,7 @@ extension Engine {
         }
     }
 
-    /// Moves the questions that were gathered into the output.
+    /// Moves the link's batched fan-out requests into its output buffer.
     func closeBatches(of link: Link) {
         guard let connection = link.connection else { return }
         let (epoch, stamp) = (topology?.epoch ?? 0, clock.latest)
@@ -198,7 +199,7 @@ extension Engine {
         switch outcome {
         case .done, .held: watch(link, connection, .read)
         case .wouldBlock: watch(link, connection, [.read, .write])
-        case .failed: fail(link, Self.unreachable(link, "the connection broke while sending"))
+        case .failed: fail(link, Self.unreachable(link, "connection failed while sending"))
         }
     }
 

@@ -1,10 +1,11 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Writes that reached their level, but perhaps not every owner: one that has them is told of those
-/// that do not answer, and keeps a hint for them (H1).
+/// Hinted handoff for client-coordinated writes. If a write reached its consistency level but not
+/// every owner, the client asks an owner that has it to store hints for the others (H1).
 extension Engine {
-    /// Waits for the owners that have not answered, unless they have been silent before.
+    /// Waits for the owners that have not acknowledged the write, unless all of them are already
+    /// known to be unresponsive.
     func linger(_ fanOut: FanOut) {
         let isWorthWaiting = (0..<fanOut.asked).contains {
             fanOut.awaits($0) && !fanOut.links[$0].isSilent
@@ -14,6 +15,7 @@ extension Engine {
         wake(at: fanOut.due)
     }
 
+    /// Ends a write fan-out, and reports the owners that missed the write to one that has it.
     func tellMissed(_ fanOut: FanOut) {
         fanOut.noteSilence()
         forget(fanOut)

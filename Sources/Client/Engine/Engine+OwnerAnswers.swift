@@ -1,9 +1,10 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// What owners answer to operations that the client coordinates by itself.
+/// Handling of the owners' replies to client-coordinated reads and writes.
 extension Engine {
-    /// False when the bytes make no sense. Answers before such bytes have counted.
+    /// Handles a frame of replies from an owner. Returns false if it is malformed; replies before
+    /// the malformed part have already been processed.
     func onOwnerFrame(_ header: FrameHeader, _ body: UnsafeRawBufferPointer, on link: Link) -> Bool
     {
         hear(header.clock)
@@ -26,7 +27,8 @@ extension Engine {
             while let (id, version) = reader.nextVersion() {
                 onReadReply(to: id, epoch, on: link) { wantsValue in
                     guard version != .zero else { return .absent() }
-                    // An owner that was asked for the value would have sent one if there were one.
+                    // The owner would have sent a requested value, so a bare version means a
+                    // tombstone.
                     return ReadAnswer(version: version, state: wantsValue ? .tombstone : .value)
                 }
             }
@@ -59,7 +61,10 @@ extension Engine {
         count(reply, of: fanOut, at: place)
     }
 
-    /// - Parameter answer: is told whether the owner was asked for the value; nil for no owner.
+    /// Passes an owner's read reply to the fan-out's coordinator.
+    ///
+    /// - Parameter reply: Builds the reply, given whether the value was requested. Returns nil if
+    ///   the node does not own the key.
     private func onReadReply(
         to id: UInt64, _ epoch: UInt64, on link: Link, _ answer: (Bool) -> ReadAnswer?
     ) {
@@ -71,8 +76,8 @@ extension Engine {
             return fallBack(fanOut, learning: epoch, from: link)
         }
         observe(answer.version.clock.rawValue)
-        // An owner that recovers may show what was deleted and purged, and the others' answers in
-        // a batch do not say so (T4).
+        // A recovering owner may return a value whose tombstone was purged, and the other owners'
+        // batched replies would not reveal that (T4).
         if answer.isRecovering, answer.isRecord, fanOut.read?.level == .one {
             return fallBack(fanOut)
         }
@@ -82,11 +87,12 @@ extension Engine {
         proceed(fanOut, step)
     }
 
-    /// False when an answer must not count; then the call has gone to a coordinating owner. That is
-    /// so when the owner knows a newer topology: the acks must form a quorum there (P4).
+    /// Returns whether a reply may count towards the quorum; otherwise reroutes the call to a
+    /// coordinating owner. A reply is discarded if it is too late, or if the owner has a newer
+    /// topology, in which the quorum must be formed (P4).
     private func mayCount(_ fanOut: FanOut, _ epoch: UInt64, from link: Link) -> Bool {
-        // Late, because this process was stopped: what an owner acknowledged before may be lost by
-        // now, and it takes no operation for open that long (docs/decisions/0010).
+        // A reply is this late only if the process was paused. Earlier acknowledgements may have
+        // been lost since, and nodes assume that no operation stays open this long (decision 0010).
         guard now <= fanOut.due || now <= fanOut.due + configuration.ownerPatience else {
             fallBack(fanOut)
             return false
@@ -96,7 +102,7 @@ extension Engine {
         return false
     }
 
-    /// The connection is gone: the owner at this place gives no answer.
+    /// Records that the connection to the owner at `index` was lost before it replied.
     func lost(_ fanOut: FanOut, at place: Int, wasTransmitted: Bool) {
         guard let owner = fanOut.read?.owners[place] else {
             return count(wasTransmitted ? .lost : .unreachable, of: fanOut, at: place)
@@ -116,10 +122,10 @@ extension Engine {
         case .restamp: fanOut.mayWriteAnew = true
         case .wait, .finish, .store: break
         }
-        // The remaining answers still tell whether a write that has failed may have landed.
+        // Wait for the remaining replies, which show whether a failed write may have been applied.
         guard !fanOut.awaitsAnswers else { return }
-        // A tally may wait even now, for owners that recover or have promised the key to an
-        // operation. Asking them again is a node's work.
+        // The coordinator may still be waiting for owners that are recovering or have promised the
+        // key to an atomic command. Retrying those is left to a node.
         if fanOut.isAnswered { tellMissed(fanOut) } else { fallBack(fanOut) }
     }
 
@@ -134,13 +140,13 @@ extension Engine {
             finish(fanOut.call, .init(result: .success(.entry(entry))))
         case .finish(.absent), .finish(.tombstone), .finish(.expired), .finish(.evicted):
             finish(fanOut.call, .init(result: .success(.entry(nil))))
-        // Owners differ, or there are too few of them.
+        // The owners disagree and need read repair, or too few of them replied.
         case .writeBack, .finish: fallBack(fanOut)
         }
     }
 
-    /// Asks owners that were not asked yet. An owner that was has a newer version than the one that
-    /// sent its value: what follows is a repair, and that is a node's.
+    /// Sends reads to owners that have not been contacted. A second request to the same owner means
+    /// that it has a newer version and read repair is needed, so the call falls back to a node.
     func ask(_ asks: [ReadCoordinator.Ask], of fanOut: FanOut) {
         for ask in asks {
             guard fanOut.asked < fanOut.links.count, fanOut.links[fanOut.asked].node == ask.owner
@@ -149,7 +155,8 @@ extension Engine {
         }
     }
 
-    /// Some owners were silent for too long. A read asks one more of them first.
+    /// Handles the expiry of the owner timeout. A read tries one more owner if it can; otherwise
+    /// the call falls back to a coordinating owner.
     func lostPatience(with fanOut: FanOut) {
         fanOut.noteSilence()
         fanOut.due = now + configuration.ownerPatience
@@ -159,12 +166,13 @@ extension Engine {
         wake(at: min(fanOut.call.deadline, fanOut.due))
     }
 
-    /// Once more through an owner that coordinates. A write that some read may have found already
-    /// keeps its version, so that it takes effect once. One that no read can have found is written
-    /// anew, above `floor`: then the first attempt never comes back over what others write later.
+    /// Retries the call through a coordinating owner. A write that a read may already have seen
+    /// keeps its version, so that it takes effect once. Any other write gets a new version above
+    /// `timestampFloor`, so that the first attempt can never overwrite later writes.
     private func fallBack(_ fanOut: FanOut) { backlog.append(release(fanOut)) }
 
-    /// Retries through a coordinating owner, after learning the newer topology that `link` knows.
+    /// Retries the call through a coordinating owner, after fetching the newer topology from
+    /// `link`.
     private func fallBack(_ fanOut: FanOut, learning epoch: UInt64, from link: Link) {
         let call = release(fanOut)
         if canLearn(epoch: epoch) { park(call, first: link.address) } else { backlog.append(call) }

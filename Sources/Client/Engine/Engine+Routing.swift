@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Which node a call goes to.
+/// Selection of the node that receives a call.
 extension Engine {
     func link(to address: Address) -> Link {
         if let known = links[address] { return known }
@@ -10,7 +10,7 @@ extension Engine {
         return link
     }
 
-    /// Nil when no node is left to try.
+    /// Returns the link to send the call on, or nil if no node is left to try.
     func choose(for call: Call) -> Link? {
         if case .node(let address) = call.target { return only(address, for: call) }
         if case .proxy(let address) = configuration.routing { return only(address, for: call) }
@@ -25,9 +25,9 @@ extension Engine {
         call.tried.contains(address) ? nil : link(to: address)
     }
 
-    /// The first owner that is ready, one that is neither silent nor full if there is one. Owners
-    /// before it are dialled on the way, so that the next call finds them; when none is ready, the
-    /// first that may become so.
+    /// Returns the first connected owner, preferring one that is responsive and below
+    /// `maxInFlight`. If none is connected, returns the first that is not backing off. Starts
+    /// connecting to the owners that it skips, for later calls.
     private func owner(of partition: Partition, for call: Call) -> Link? {
         guard let topology else { return nil }
         var slow: Link?
@@ -36,7 +36,8 @@ extension Engine {
             let link = memberLinks[Int(index)]
             if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
             if link.state == .ready {
-                // Writes that other owners have answered fill the link to a slow one.
+                // The link to a slow owner fills up with writes that other owners have already
+                // acknowledged.
                 if !link.isSilent, link.load < configuration.maxInFlight { return link }
                 slow = slow ?? link
             }
@@ -46,8 +47,9 @@ extension Engine {
         return slow ?? promising
     }
 
-    /// Any node serves any key. One that is ready, at random; else the first that may become so,
-    /// seeds before members; else the one whose pause ends first.
+    /// Selects any untried node, since every node can serve every key. Prefers `first` if
+    /// connected, then a random connected node, then the first that is not backing off (seeds
+    /// before members), then the one whose backoff ends soonest.
     private func anyNode(for call: Call, first: Address? = nil) -> Link? {
         let left = candidates(first).filter { !call.tried.contains($0.address) }
         if let preferred = left.first, preferred.address == first, preferred.state == .ready {
@@ -58,21 +60,22 @@ extension Engine {
         return left.first { $0.isPromising(at: now) } ?? left.min { $0.retryAt < $1.retryAt }
     }
 
-    /// Each link once: the one asked for, the seeds in their order, the members in theirs.
+    /// Returns the links to `first`, the seeds and the members, in that order and without
+    /// duplicates.
     private func candidates(_ first: Address?) -> [Link] {
         var seen: Set<Address> = []
         let named = (first.map { [$0] } ?? []) + configuration.seeds
         return (named.map(link(to:)) + memberLinks).filter { seen.insert($0.address).inserted }
     }
 
-    /// Follows a change of the topology, or of who answers at which address: a seed that turned
-    /// out to be a member leads to that member, so there is one connection per node.
+    /// Rebuilds `memberLinks` after the topology or a connection has changed. A seed that turns out
+    /// to be a member becomes that member's link, so there is one connection per node.
     func mapMembers() {
         guard let topology else { return }
         var ready: [NodeID: Link] = [:]
         for link in links.values where link.state == .ready {
             guard let node = link.node else { continue }
-            // The lower address wins, so that hash order decides nothing.
+            // The lower address wins, so that the result does not depend on hash order.
             if let other = ready[node], other.address < link.address { continue }
             ready[node] = link
         }
@@ -83,7 +86,7 @@ extension Engine {
         }
     }
 
-    /// Forgets a link that nothing needs any more.
+    /// Removes an idle link that has no queued calls and is not a seed, member or proxy.
     func forgetIfUnused(_ link: Link) {
         guard link.state == .idle, link.queue.isEmpty, !configuration.seeds.contains(link.address),
             !memberLinks.contains(where: { $0 === link })

@@ -1,10 +1,11 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Learning the topology: one question at a time, whoever needs the answer waits for it.
+/// Topology refresh. At most one request is in flight, and all calls that need its result wait for
+/// it.
 extension Engine {
-    /// After a question that brought nothing new: a node that boasts of an epoch which it does not
-    /// have cannot keep us busy.
+    /// The delay after a refresh that found no newer topology. It prevents a busy loop if a node
+    /// advertises an epoch whose topology it cannot supply.
     private static let fruitlessPause = Duration.milliseconds(100)
 
     func needsTopology(_ call: Call) -> Bool {
@@ -13,15 +14,16 @@ extension Engine {
         return true
     }
 
-    /// The call goes on when there is a topology, or fails with the reason why there is none.
+    /// Suspends a call until the topology has been refreshed. The call fails if there is still no
+    /// topology afterwards.
     func park(_ call: Call, first: Address? = nil) {
         guard parked.count < configuration.maxInFlight else {
             return finish(
                 call,
                 Failure(
                     .overloaded,
-                    "\(parked.count) calls wait for the topology, the limit is "
-                        + "\(configuration.maxInFlight) (maxInFlight); nothing was sent"))
+                    "\(parked.count) calls are waiting for the topology, the limit is"
+                        + " \(configuration.maxInFlight) (maxInFlight); nothing was sent"))
         }
         wake(at: call.deadline)
         call.place = .parked
@@ -29,13 +31,15 @@ extension Engine {
         startRefresh(first: first)
     }
 
-    /// Whether a refusal as no owner is worth a new topology, rather than another owner.
+    /// Returns whether a node's epoch justifies a topology refresh now. A nil epoch counts as
+    /// newer.
     func canLearn(epoch: UInt64?) -> Bool {
         guard case .direct = configuration.routing, let topology else { return false }
         return refreshNotBefore <= now && (epoch ?? .max) > topology.epoch
     }
 
-    /// A node at `address` may know a newer topology than we do (P4).
+    /// Starts a refresh, preferably from `address`, if `epoch` is newer than the client's topology
+    /// (P4).
     func hint(epoch: UInt64, at address: Address?) {
         guard canLearn(epoch: epoch) else { return }
         startRefresh(first: address)
@@ -63,12 +67,12 @@ extension Engine {
                 for call in waiting { (call.tried, call.reasons) = ([], []) }
             }
             backlog += waiting
-        case .success: giveUp(waiting, "a node answered the wrong question", .badResponse)
+        case .success: giveUp(waiting, "unexpected response to a topology request", .badResponse)
         case .failure(let failure): giveUp(waiting, failure.cause, failure.code)
         }
     }
 
-    /// With an older topology at hand there are still owners to try.
+    /// Resumes the waiting calls with the old topology, or fails them if there is none.
     private func giveUp(_ waiting: [Call], _ cause: String, _ code: Failure.Code) {
         guard topology == nil else {
             backlog += waiting
@@ -78,7 +82,8 @@ extension Engine {
         for call in waiting { finish(call, Failure(code, "no topology: \(cause)")) }
     }
 
-    /// True when it is news.
+    /// Installs a fetched topology if it is newer or belongs to another cluster, and returns
+    /// whether it did.
     private func adopt(_ found: Topology) -> Bool {
         if let topology, topology.clusterID == found.clusterID, topology.epoch >= found.epoch {
             return false

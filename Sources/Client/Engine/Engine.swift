@@ -2,22 +2,23 @@ import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// Everything behind a running client: one thread that owns the poller, the connections and the
-/// topology. Calls come in through a bounded mailbox and are answered from this thread; nothing
-/// on it ever waits except the poller.
+/// The client's event loop: one thread that owns the poller, the connections and the topology.
+/// Calls arrive through a bounded mailbox and are completed from this thread, which blocks only in
+/// the poller.
 final class Engine: @unchecked Sendable {
-    // Unchecked where every call would pay for the check: one thread uses these, without re-entry.
-    // Sendable: other threads use the mailboxes, the wakeup and the flag only; everything below
-    // "the thread's own" belongs to the thread inside `run`.
+    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
+    // re-entry.
+    // Sendable: other threads use only the mailboxes, the wakeup and the `stopping` flag. All other
+    // state belongs to the thread that executes `run`.
 
     struct Resolution: Sendable {
         var token: UInt64
         var found: Result<[SocketAddress], SocketError>
     }
 
-    /// The wakeup's token in the poller; links count from 1.
+    /// The poller token of the wakeup descriptor. Link tokens start at 1.
     static let wakeupToken: UInt64 = 0
-    /// A call is put on a connection at most this often.
+    /// The maximum number of times a call is written to a connection.
     static let maximumSends = 4
 
     let configuration: ClientConfiguration
@@ -27,11 +28,11 @@ final class Engine: @unchecked Sendable {
     let resolutions: Mailbox<Resolution>
     private let stopping = Atomic(false)
 
-    // The thread's own.
+    // Accessed only by the dispatcher thread.
     var poller: Poller
     @safe @exclusivity(unchecked) var now = SystemClock.instant()
     var random = SeededGenerator(seed: .random(in: .min ... .max))
-    /// When deadlines and links must be looked at next, or earlier.
+    /// The time of the next sweep, which is no later than the earliest deadline or link timer.
     private var nextSweep = Instant.distantFuture
     var links: [Address: Link] = [:]
     var linksByToken: [UInt64: Link] = [:]
@@ -41,36 +42,39 @@ final class Engine: @unchecked Sendable {
     let decoder: FrameDecoder
     let decompressor = BodyDecompressor()
     var writer = MsgpackWriter()
-    /// Calls that got their answer in this turn. They are resumed together at its end, so that the
-    /// threads that go on with them are woken once, and after what was to be sent has been sent.
+    /// The calls completed in this loop iteration. They are resumed together after the output has
+    /// been flushed, so that the callers' threads are woken only once.
     var completed: [(call: Call, reply: Call.Reply)] = []
-    /// Calls to be placed (again) before the thread waits.
+    /// The calls to route or reroute before the next poll.
     var backlog: [Call] = []
-    /// Empty between uses; its memory goes back and forth with the mailbox.
+    /// Scratch buffer for draining `submissions`. Its storage is swapped with the mailbox's to
+    /// avoid allocation.
     private var mail: [Call] = []
 
     @safe @exclusivity(unchecked) var topology: Topology?
-    /// For each member of the topology the link that leads to it.
+    /// The link to each member, in the order of the topology's members.
     @safe @exclusivity(unchecked) var memberLinks: [Link] = [] {
         didSet { ownerGroups = OwnerGroups() }
     }
-    /// The one call for a topology that is under way.
+    /// The topology request in flight, if any.
     var refresh: Call?
-    /// Hints of a newer topology are ignored before this time.
+    /// The earliest time at which a newer epoch may trigger another refresh.
     var refreshNotBefore = Instant.start
-    /// Stamps the writes that the client coordinates by itself. No origin is used twice (V2).
+    /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
+    /// reused (V2).
     @safe @exclusivity(unchecked) var clock = VersionClock(origin: .random(in: .min ... .max))
-    /// What a node's clock said last, and when: lifetimes count on the cluster's time.
+    /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
+    /// time.
     private var heard: (time: WallTime, at: Instant)?
-    /// Until then nodes stamp our writes.
+    /// Until this time, nodes assign the timestamps of this client's writes.
     var stampsAgain = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
     @safe @exclusivity(unchecked) var ownerGroups = OwnerGroups()
-    /// No read is late before this time (R3).
+    /// The earliest time at which a read may need hedging (R3).
     @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
-    /// How many late reads may ask one more owner.
+    /// Limits the share of reads that are hedged.
     @safe @exclusivity(unchecked) var hedgeBudget = HedgeBudget()
-    /// Calls that wait for the refresh.
+    /// The calls waiting for the topology refresh.
     var parked: [Call] = []
 
     init(_ configuration: ClientConfiguration) throws(SocketError) {
@@ -79,7 +83,8 @@ final class Engine: @unchecked Sendable {
         wakeup = try Wakeup()
         poller = try Poller()
         submissions = Mailbox(capacity: max(1024, 2 * configuration.maxInFlight), wakeup: wakeup)
-        // Every call is cancelled at most once, and the mailbox is emptied at each turn.
+        // Effectively unbounded: a call is cancelled at most once, and each loop iteration drains
+        // the mailbox.
         cancellations = Mailbox(capacity: 1 << 24, wakeup: wakeup)
         resolutions = Mailbox(capacity: 4096, wakeup: wakeup)
         try poller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
@@ -87,19 +92,20 @@ final class Engine: @unchecked Sendable {
 
     var isStopping: Bool { stopping.load(ordering: .acquiring) }
 
-    /// From any thread: `run` returns soon.
+    /// Makes `run` return promptly. May be called from any thread.
     func stop() {
         stopping.store(true, ordering: .releasing)
         wakeup.signal()
     }
 
-    /// From any thread. Prompt; the connection that the call is on does not notice.
+    /// Cancels a call promptly, without closing its connection. May be called from any thread.
     func cancel(_ call: Call) {
         call.markCancelled()
         _ = cancellations.post(call)
     }
 
-    /// Until `stop`. Answers every call before it returns, whatever happens.
+    /// Runs the event loop until `stop` is called or polling fails, and returns that failure, if
+    /// any. Every call is completed before this returns.
     func run() -> Failure? {
         var broken: Failure?
         do throws(SocketError) {
@@ -107,7 +113,7 @@ final class Engine: @unchecked Sendable {
         } catch {
             broken = Failure(.unavailable, "the client's event loop failed: \(error)")
         }
-        end(broken ?? Failure(.cancelled, "the client was shut down before an answer came"))
+        end(broken ?? Failure(.cancelled, "the client was shut down before the reply arrived"))
         return broken
     }
 
@@ -122,7 +128,7 @@ final class Engine: @unchecked Sendable {
         }
         if nextSweep <= now { sweep() }
         if nextHedge <= now { hedgeLateReads() }
-        // Flushing may lose a connection, whose calls go elsewhere.
+        // Flushing may fail a connection, which returns its calls to the backlog.
         repeat {
             placeBacklog()
             flushAll()
@@ -143,26 +149,26 @@ final class Engine: @unchecked Sendable {
         submissions.drain(into: &mail)
         backlog += mail
         mail.removeAll(keepingCapacity: true)
-        // Before the cancellations, so that what was posted first is known first.
+        // Route submissions first, so that a call is known before its cancellation is handled.
         placeBacklog()
         var cancelled: [Call] = []
         cancellations.drain(into: &cancelled)
         for call in cancelled { abandon(call) }
     }
 
-    /// The cluster's time; nil before the first answer.
+    /// The estimated current cluster time; nil before the first reply.
     var clusterTime: WallTime? { heard.map { $0.time + (now - $0.at) } }
 
-    /// A node's answer says what its clock says.
+    /// Updates the cluster time estimate from the timestamp in a node's reply.
     func hear(_ stamp: UInt64) {
         if stamp > 0 { heard = (HybridClock(rawValue: stamp).wall, now) }
     }
 
-    /// Look at deadlines at `time`, at the latest.
+    /// Schedules a sweep no later than `time`.
     func wake(at time: Instant) { nextSweep = min(nextSweep, time) }
 
-    /// Ends what is overdue. Between two sweeps at most the earliest deadline of all calls passes,
-    /// so its cost is spread over the life of a call.
+    /// Expires overdue calls and fires link timers. A sweep visits every call, but runs only when
+    /// the earliest deadline has passed, so its cost is amortised over a call's lifetime.
     private func sweep() {
         nextSweep = .distantFuture
         for call in parked + Array(links.values).flatMap({ $0.queue + Array($0.inFlight.values) }) {
@@ -211,7 +217,7 @@ final class Engine: @unchecked Sendable {
             }
             close(link)
         }
-        // Calls of a connection that broke in the last flush.
+        // Fail the calls that the final flush returned to the backlog.
         for call in backlog { finish(call, failure) }
         links = [:]
         resumeCompleted()

@@ -1,34 +1,37 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// One get or set that the client coordinates by itself: one question to each owner that the level
-/// needs, counted by the same tallies that nodes use. The engine's thread only.
+/// A get or set that the client coordinates itself by sending it directly to the key's owners.
+/// Replies are counted by the same quorum coordinators that nodes use. Accessed only by the
+/// dispatcher thread.
 final class FanOut {
-    // Unchecked where every call would pay for the check: one thread uses these, without re-entry.
-    /// Names its question on every link. No owner is asked twice.
+    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
+    // re-entry.
+    /// The request ID used on every link. One ID suffices because no owner is contacted twice.
     let id: UInt64
     let call: Call
     let key: Key
-    /// Links to the owners, in the order of the tally.
+    /// The links to the owners, in the coordinator's order.
     let links: [Link]
-    /// Exactly one of the two is there.
+    /// Exactly one of `read` and `write` is set.
     @safe @exclusivity(unchecked) var read: ReadCoordinator?
     @safe @exclusivity(unchecked) var write: WriteCoordinator?
-    /// One bit for each place in `links` whose answer is awaited.
+    /// One bit per index of `links`, set while that owner's reply is pending.
     @safe @exclusivity(unchecked) private var open: UInt64 = 0
-    /// One bit for each place in `links` that was asked for the value.
+    /// One bit per index of `links`, set if the value was requested from that owner.
     @safe @exclusivity(unchecked) private var wantingValue: UInt64 = 0
-    /// When a read asked its first owners; nil once it asked more of them.
+    /// The start time of a read, used for latency samples; nil after a hedge or an owner timeout.
     @safe @exclusivity(unchecked) var began: Instant?
-    /// When a read is late enough to ask one more owner (R3).
+    /// The time at which a read is hedged to one more owner (R3).
     @safe @exclusivity(unchecked) var late = Instant.distantFuture
-    /// Owners that are silent until then are not waited for.
+    /// The time after which owners that have not replied are considered unresponsive.
     @safe @exclusivity(unchecked) var due: Instant
-    /// A write that is answered, while some owner may still say whether it has it.
+    /// True once a write has reached its consistency level. Other owners' replies may still be
+    /// pending.
     @safe @exclusivity(unchecked) var isAnswered = false
     /// The write may get a new version, because no read at QUORUM can ever find the current one.
     var mayWriteAnew = false
-    /// So many owners got a question, the first ones of `links`.
+    /// The number of owners contacted so far, which form a prefix of `links`.
     @safe @exclusivity(unchecked) private(set) var asked = 0
 
     static let mostOwners = UInt64.bitWidth
@@ -47,7 +50,7 @@ final class FanOut {
 
     func wantsValue(of place: Int) -> Bool { wantingValue >> place & 1 == 1 }
 
-    /// Notes a question to the first owner that has had none, and returns the link to it.
+    /// Marks a request to the next owner as pending, and returns the link to send it on.
     func askNext(forValue: Bool = false) -> Link {
         let link = links[asked]
         open |= 1 << asked
@@ -57,7 +60,7 @@ final class FanOut {
         return link
     }
 
-    /// Ends the question on a link and returns its place; nil when none is open there.
+    /// Ends the pending request on a link and returns the link's index, or nil if none is pending.
     func settle(on link: Link) -> Int? {
         for place in 0..<asked where awaits(place) && links[place] === link {
             open &= ~(1 << place)
@@ -67,34 +70,34 @@ final class FanOut {
         return nil
     }
 
-    /// Ends all open questions.
+    /// Ends all pending requests.
     func settleAll() {
         for place in 0..<asked where awaits(place) { links[place].asks -= 1 }
         open = 0
     }
 
-    /// The owners that have not answered count as silent from now on.
+    /// Marks the links of all owners that have not replied as unresponsive.
     func noteSilence() {
         for place in 0..<asked where awaits(place) { links[place].isSilent = true }
     }
 }
 
-/// The fan-outs that are under way. Their ids count up, so finding one takes no hashing.
+/// The fan-outs in flight, by request ID. IDs are consecutive, so a lookup is an array access.
 struct FanOutTable {
     private var places: [FanOut?] = []
-    /// Everything before this place is over.
+    /// All entries before this index have been removed.
     private var head = 0
-    /// The id at place 0.
+    /// The ID of the entry at index 0.
     private var first: UInt64 = 1
 
     var nextID: UInt64 { first + UInt64(places.count) }
 
-    /// A copy, oldest first.
+    /// A snapshot of the fan-outs in flight, oldest first.
     var all: [FanOut] { places[head...].compactMap(\.self) }
 
     subscript(id: UInt64) -> FanOut? { id >= first && id < nextID ? places[Int(id - first)] : nil }
 
-    /// - Parameter fanOut: has `nextID`.
+    /// Adds a fan-out, whose ID must be `nextID`.
     mutating func append(_ fanOut: FanOut) { places.append(fanOut) }
 
     mutating func remove(_ id: UInt64) {

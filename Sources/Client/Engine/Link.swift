@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// What the engine knows about one address: at most one connection, the calls on it and those
-/// that wait for it, and how well it went lately. The engine's thread only.
+/// The client's state for one node address: at most one connection, its queued and in-flight calls,
+/// and its recent failures and latency. Accessed only by the dispatcher thread.
 final class Link {
-    // Unchecked where every call would pay for the check: one thread uses these, without re-entry.
+    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
+    // re-entry.
     enum State {
-        /// No connection; the next attempt may begin at `retryAt`.
+        /// Not connected. The next attempt may start at `retryAt`.
         case idle
         case resolving, connecting, greeting
         case ready
@@ -14,57 +15,60 @@ final class Link {
 
     let address: Address
     @safe @exclusivity(unchecked) var state = State.idle
-    /// Names the current attempt to the poller and to streams; never used twice.
+    /// Identifies the current connection or attempt to the poller and to grep streams. Never
+    /// reused.
     var token: UInt64 = 0
     @safe @exclusivity(unchecked) var connection: Connection?
     var interest: Interest = []
-    /// Other addresses of the host, to try when this one fails.
+    /// The host's other resolved addresses, to try if the current one fails.
     var alternatives: [SocketAddress] = []
-    /// When the current attempt has taken too long.
+    /// The time at which the current connection attempt times out.
     var attemptDeadline = Instant.distantFuture
     var retryAt = Instant.start
-    /// Attempts that failed since the last welcome.
+    /// The number of failures since the last successful handshake.
     var failures = 0
     var lastFailure: Failure?
-    /// Who welcomed us; nil unless ready.
+    /// The node ID received in the handshake; nil unless the link is ready.
     @safe @exclusivity(unchecked) var node: NodeID?
-    /// The member of the topology that this link leads to.
+    /// The topology member that this link is expected to reach.
     @safe @exclusivity(unchecked) var member = NodeID(high: 0, low: 0)
-    /// Output waits to be flushed at the end of this turn.
+    /// True if output must be flushed at the end of this event loop iteration.
     @safe @exclusivity(unchecked) var isDirty = false
 
-    /// Calls that go out as soon as the link is ready.
+    /// The calls to send as soon as the link is ready.
     @safe @exclusivity(unchecked) var queue: [Call] = []
     @safe @exclusivity(unchecked) var inFlight: [UInt64: Call] = [:]
-    /// Open questions of operations that the client coordinates by itself.
+    /// The number of fan-out requests awaiting a reply on this link.
     @safe @exclusivity(unchecked) var asks = 0
-    /// Such questions of this turn, until they go into the output.
+    /// The fan-out requests batched in this loop iteration and not yet moved to the output buffer.
     @safe @exclusivity(unchecked) var writes = ClientBatch(.writes)
     @safe @exclusivity(unchecked) var reads = ClientBatch(.reads)
     @safe @exclusivity(unchecked) var gets = ClientBatch(.gets)
-    /// The node takes many questions in one frame, and its answers fit `maxFrame`.
+    /// True if the node accepts batch frames and its batched replies fit `maxFrame`.
     @safe @exclusivity(unchecked) var takesBatches = false
-    /// What the node's welcome said: see `Welcome.keepsAllInMemory`.
+    /// The node's `keepsAllInMemory` flag from the handshake.
     @safe @exclusivity(unchecked) var keepsAllInMemory = false
-    /// No byte has left of the fan-outs from this id on.
+    /// No bytes of fan-outs with this ID or higher have been transmitted on this link.
     var firstUnsent: UInt64 = 0
-    /// The node left a client-coordinated request unanswered too long and has sent nothing since.
+    /// True if a fan-out request to the node timed out and the node has sent nothing since.
     @safe @exclusivity(unchecked) var isSilent = false
-    /// What answers to such frames seldom take longer than (R3).
+    /// The estimated tail latency of fan-out reads, which determines the hedge delay (R3).
     @safe @exclusivity(unchecked) var tail = TailLatency()
-    /// Greps whose caller is gone: when their first batch comes, the stream is cancelled.
+    /// The request IDs of greps whose caller is gone. Each stream is cancelled when its next batch
+    /// arrives.
     var orphans: Set<UInt64> = []
-    /// Calls that timed out since the peer last sent anything.
+    /// The number of calls that have timed out since the node last sent anything.
     var silentTimeouts = 0
 
     init(_ address: Address) { self.address = address }
 
     var load: Int { queue.count + inFlight.count + asks }
 
-    /// May be used or dialled at `time`, as opposed to being in a pause after a failure.
+    /// Returns whether the link is connected, connecting or allowed to connect at `time`, rather
+    /// than backing off.
     func isPromising(at time: Instant) -> Bool { state != .idle || retryAt <= time }
 
-    /// When the link itself needs attention next.
+    /// The time of the link's next connect timeout or reconnect.
     var timer: Instant {
         switch state {
         case .ready: .distantFuture

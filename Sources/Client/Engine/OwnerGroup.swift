@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Owners in the order in which they are asked.
+/// The links and IDs of a partition's owners, in the order in which a fan-out contacts them.
 struct OwnerOrder {
     let links: [Link]
     let ids: [NodeID]
@@ -8,14 +8,15 @@ struct OwnerOrder {
     init(_ links: [Link]) { (self.links, ids) = (links, links.map(\.member)) }
 }
 
-/// The owners of a partition, found once for each topology.
+/// The links to a partition's owners, computed once per topology.
 final class OwnerGroup {
-    /// The order of the topology.
+    /// The owners in the topology's order of preference.
     let preferred: OwnerOrder
-    /// The client can count their answers. Not so when two owners share a link, because one has
-    /// moved to the address that the topology gives for the other.
+    /// Whether the client can count these owners' replies itself. False if there are too many, or
+    /// if two share a link because one has moved to the address that the topology lists for the
+    /// other.
     let canBeAsked: Bool
-    /// The order of the members, beginning with each owner once.
+    /// Every rotation of the owners, sorted by member index.
     private let rotations: [OwnerOrder]
 
     init(_ indexes: ArraySlice<UInt16>, among members: [Link]) {
@@ -27,15 +28,16 @@ final class OwnerGroup {
         rotations = sorted.indices.map { OwnerOrder(Array(sorted[$0...] + sorted[..<$0])) }
     }
 
-    /// An order that is the same for all partitions with these owners, and for 256 fan-outs in a
-    /// row. Reads that come together then share their frames, and the load still goes round.
+    /// Returns a rotation that is the same for all partitions with these owners, and changes every
+    /// 256 fan-outs. Concurrent reads then share batch frames, while the load is still spread over
+    /// all owners.
     func order(for id: UInt64) -> OwnerOrder { rotations[Int(id / 256) % rotations.count] }
 }
 
-/// The owner groups of all partitions, each made when it is first needed.
+/// A lazily filled cache of the owner group of each partition.
 struct OwnerGroups {
     private var byPartition = [OwnerGroup?](repeating: nil, count: Partition.count)
-    /// Partitions with the same owners share a group, which then stays in the processor's cache.
+    /// Partitions with the same owners share one group, which improves CPU cache locality.
     private var byOwners: [ArraySlice<UInt16>: OwnerGroup] = [:]
 
     subscript(partition: Partition) -> OwnerGroup? { byPartition[Int(partition.number)] }

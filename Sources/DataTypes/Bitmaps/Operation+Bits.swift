@@ -1,10 +1,9 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations on single bits and small numbers in a value. Bit 0 is the highest of the first
-    /// byte.
+    /// The single-key bitmap commands. Bit 0 is the most significant bit of the first byte.
     static let bits: [OperationCommand] = [
-        .writes("setbit", 4, "bitmap", "Sets a bit and answers what it was.") {
+        .writes("setbit", 4, "bitmap", "Sets or clears the bit at an offset and returns its previous value.") {
             (value, words, context) throws(OperationError) in
             let place = try bitPlace(words[1], context)
             guard let bit = Int64(decimal: try words[2]), bit == 0 || bit == 1 else {
@@ -16,20 +15,20 @@ extension Operation {
             store(field, in: &value)
             return .integer(Int64(old))
         },
-        .reads("getbit", 3, "bitmap", "One bit; 0 behind the end.") {
+        .reads("getbit", 3, "bitmap", "Returns the bit at an offset, or 0 beyond the end of the string.") {
             (value, words, context) throws(OperationError) in
             let place = try bitPlace(words[1], context)
             return .integer(Int64(BitField(try text(value)?.bytes ?? []).read(place, width: 1)))
         },
-        .reads("bitcount", -2, "bitmap", "How many bits are set: FIRST LAST [BYTE | BIT].") {
+        .reads("bitcount", -2, "bitmap", "Counts the set bits in a string or in a range of it.") {
             (value, words, _) throws(OperationError) in
-            // Words are judged first, whatever the key holds.
+            // As in Redis, validate the arguments before checking the key's type.
             if words.count > 1 { _ = try bitRange(words, 1, of: 0) }
             let field = BitField(try text(value)?.bytes ?? [])
             guard words.count > 1 else { return .count(field.ones(in: 0..<field.count)) }
             return .count(field.ones(in: try bitRange(words, 1, of: field.count)))
         },
-        .reads("bitpos", -3, "bitmap", "The first such bit: FIRST LAST [BYTE | BIT].") {
+        .reads("bitpos", -3, "bitmap", "Returns the position of the first set or clear bit in a string.") {
             (value, words, _) throws(OperationError) in
             let bit = try words.integer(1)
             guard bit == 0 || bit == 1 else {
@@ -40,14 +39,14 @@ extension Operation {
             let field = BitField(stored.bytes)
             let range = words.count > 2 ? try bitRange(words, 2, of: field.count) : 0..<field.count
             if let place = field.first(UInt64(bit), in: range) { return .count(place) }
-            // Without an end there are zeroes for ever behind the value.
+            // Without an end argument, the string counts as padded with zero bits on the right.
             let isOpen = words.count < 4 && bit == 0 && !range.isEmpty
             return isOpen ? .count(field.count) : .integer(-1)
         },
         .writes(
-            "bitfield", -2, "bitmap", "Numbers of some bits: GET, SET, INCRBY, OVERFLOW.",
+            "bitfield", -2, "bitmap", "Reads, sets and increments integer fields of arbitrary width in a string.",
             bitField),
-        .reads("bitfield_ro", -2, "bitmap", "Numbers of some bits: GET.") {
+        .reads("bitfield_ro", -2, "bitmap", "Reads integer fields of arbitrary width from a string.") {
             (value, words, context) throws(OperationError) in
             for index in stride(from: 1, to: words.count, by: 3) {
                 guard try words.option(index) == "GET" else {
@@ -77,7 +76,8 @@ extension Operation {
         return Int(place)
     }
 
-    /// The bits that `FIRST [LAST [BYTE | BIT]]` at `index` mean.
+    /// Parses `START [END [BYTE | BIT]]` at `index` into a range of bit offsets within `count`
+    /// bits.
     private static func bitRange(
         _ words: Arguments, _ index: Int, of count: Int
     ) throws(OperationError) -> Range<Int> {
@@ -98,7 +98,8 @@ extension Operation {
 
     private enum Overflow { case wrap, saturate, fail }
 
-    /// `bitfield [GET TYPE PLACE | SET TYPE PLACE VALUE | INCRBY TYPE PLACE STEP | OVERFLOW …]…`.
+    /// Implements `BITFIELD key [GET TYPE OFFSET | SET TYPE OFFSET VALUE | INCRBY TYPE OFFSET
+    /// INCREMENT | OVERFLOW …]…`.
     private static let bitField: Function = { (value, words, context) throws(OperationError) in
         var field = BitField(try text(value)?.bytes ?? [])
         var overflow = Overflow.wrap
@@ -142,7 +143,8 @@ extension Operation {
         return .array(replies)
     }
 
-    /// `#3` is the fourth number of its type.
+    /// Parses a BITFIELD offset. With a `#` prefix it is a multiple of the type's width: `#3` is
+    /// the fourth field.
     private static func bitFieldPlace(
         _ word: [UInt8], _ type: BitType, _ context: Context
     ) throws(OperationError) -> Int {
@@ -156,7 +158,7 @@ extension Operation {
     }
 }
 
-/// A number of some bits, such as `u8` or `i16`.
+/// The integer type of a BITFIELD field, such as `u8` or `i16`.
 private struct BitType {
     let isSigned: Bool
     let width: Int
@@ -180,7 +182,8 @@ private struct BitType {
             ? Int64(bitPattern: bits << UInt64(unused)) >> Int64(unused) : Int64(bits)
     }
 
-    /// The sum as this type has it, and whether it had to be changed for that.
+    /// Adds two numbers, wrapping or saturating to this type's range, and reports whether the sum
+    /// overflowed.
     func fit(
         _ number: Int64, plus step: Int64, saturating: Bool
     ) -> (Int64, isOver: Bool) {
@@ -195,7 +198,7 @@ private struct BitType {
     private var mask: UInt64 { UInt64.max >> UInt64(64 - width) }
 }
 
-/// Bytes by their bits.
+/// A byte string addressed by bit offset, most significant bit first.
 struct BitField {
     private(set) var bytes: [UInt8]
 
@@ -212,7 +215,7 @@ struct BitField {
         return number
     }
 
-    /// The lowest bits of a number. The value grows as far as it must.
+    /// Writes the lowest `width` bits of `number`, growing the string with zero bytes if needed.
     mutating func write(_ number: UInt64, at place: Int, width: Int) {
         let missing = (place + width + 7) / 8 - bytes.count
         if missing > 0 { bytes += [UInt8](repeating: 0, count: missing) }

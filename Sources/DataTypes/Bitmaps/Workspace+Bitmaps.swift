@@ -1,14 +1,15 @@
 import GrepvineDistCore
 
-/// BITOP.
+/// The BITOP command.
 extension Workspace {
     static let bitmapCommands: [ProgramCommand] = [
         ProgramCommand(
-            "bitop", -4, (2, -1, 1), "bitmap", "Keeps the AND, OR, XOR or NOT of values.",
+            "bitop", -4, (2, -1, 1), "bitmap", "Computes the bitwise AND, OR, XOR or NOT of strings and stores the result.",
             bitOperation)
     ]
 
-    /// `bitop (AND | OR | XOR | NOT) TARGET KEY…`: short values have zeroes behind them.
+    /// Implements `BITOP (AND | OR | XOR | NOT) DESTINATION KEY…`. Shorter strings are padded with
+    /// zero bytes.
     private static let bitOperation: ProgramCommand.Function = {
         (space, words) throws(OperationError) in
         let operation = try words.option(1)

@@ -1,6 +1,7 @@
 package import GrepvineDistCore
 
-/// The text of a chunked collection as a sequence of parts: bytes of its root, and chunks.
+/// The text of a chunked collection as a sequence of parts, for reading it page by page. A part is
+/// either bytes of the root record or a chunk.
 package struct CollectionLayout {
     private enum Part {
         case inline([UInt8])
@@ -17,7 +18,7 @@ package struct CollectionLayout {
 
     private let parts: [Part]
 
-    /// Nil for a value that is not a valid root.
+    /// Returns nil if the value is not a valid root record.
     package init?(_ root: CollectionRead.Root) {
         let value = StoredValue(root.bytes, root.contentType)
         if let list = LongList(of: value) {
@@ -44,7 +45,8 @@ package struct CollectionLayout {
         }
     }
 
-    /// The parts from `cursor` on that fit into `maxBytes`, and at least `minCount` of them.
+    /// Returns the parts starting at `cursor` that fit into `maxBytes`, but at least `minCount`
+    /// parts.
     package func range(from cursor: Int, maxBytes: Int, minCount: Int) -> Range<Int> {
         let start = min(cursor, parts.count)
         var (end, remaining) = (start, maxBytes)
@@ -59,7 +61,8 @@ package struct CollectionLayout {
         parts[range].compactMap { if case .chunk(let name, _, _) = $0 { name } else { nil } }
     }
 
-    /// Nil if a chunk is missing or does not have the size that the root states.
+    /// Concatenates a range of parts into a page. Returns nil if a chunk is missing or its size
+    /// differs from the size in the root record.
     package func page(_ range: Range<Int>, chunk: ([UInt8]) -> [UInt8]?) -> CollectionPage? {
         var bytes: [UInt8] = []
         for part in parts[range] {
@@ -76,7 +79,7 @@ package struct CollectionLayout {
 }
 
 extension StreamValue {
-    /// The lines that precede the entries once the stream is one value again.
+    /// The metadata lines that precede the entries when the stream is reassembled into one value.
     fileprivate var reassembledHeader: [UInt8] {
         var stream = self
         (stream.older, stream.cut) = (PieceRow(), 0)

@@ -1,19 +1,19 @@
 import GrepvineDistCore
 
-/// A hash, a set or a sorted set that is too long for one value (docs/decisions/0049). All of its
-/// elements lie in pieces, by a hash of their names, and whoever changes one writes its piece anew.
-/// The members of a sorted set lie in other pieces once more, in their order.
+/// A hash, set or sorted set that is too large for one record (decision 0049). Its elements are
+/// distributed over chunks by a hash of their names, and changing an element rewrites its chunk. A
+/// sorted set stores its members a second time, in chunks ordered by score.
 ///
-/// The text of its record: a line with the number of pieces by name, then a line for each piece.
-/// All lines begin with a tab.
+/// The root record has one line with the number of chunks in `byName`, then one line per chunk.
+/// Every line begins with a tab.
 struct LongTable: Hashable, Sendable {
-    /// What a short one is.
+    /// The content type of the collection when it is not chunked.
     let type: ContentType
     var byName: PieceRow<NamePlace>
-    /// Empty but for a sorted set.
+    /// The chunks ordered by score. Empty unless the collection is a sorted set.
     var byScore = PieceRow<Scored>()
 
-    /// Nil for a value that is none.
+    /// Parses a root record. Returns nil if the value is not a valid chunked table.
     init?(of value: StoredValue) {
         guard value.contentType.isLongTable else { return nil }
         if case .table(let table)? = value.parts {
@@ -32,7 +32,7 @@ struct LongTable: Hashable, Sendable {
         (type, self.byName, self.byScore) = (value.contentType.whenShort, byName, byScore)
     }
 
-    /// Everything that a short collection has, in pieces that are not stored yet.
+    /// Creates a table from the text of an unchunked collection. Its chunks are not stored yet.
     private init(_ type: ContentType, _ text: [UInt8]) {
         self.type = type
         byName = PieceRow(text)
@@ -52,7 +52,7 @@ struct LongTable: Hashable, Sendable {
         byName.names + byScore.names
     }
 
-    /// All elements as the text of a short collection.
+    /// Returns all elements as the text of an unchunked collection.
     func whole(_ texts: inout PieceTexts) -> [UInt8] {
         var all: [UInt8] = []
         if type == .sortedSet {
@@ -63,19 +63,21 @@ struct LongTable: Hashable, Sendable {
         return all
     }
 
-    // MARK: Folding
+    // MARK: Chunking
 
-    /// Bytes of a line that names a piece, about.
+    /// Approximate size of a chunk's line in the root record, in bytes.
     private static let lineBytes = 48.0
 
-    /// A change writes one piece and all lines that name pieces: the least when both are equal.
+    /// Returns the best chunk size for a collection of `bytes` bytes. An update writes one chunk
+    /// and the entire chunk index; their sum is smallest when both have the same size.
     static func usualPiece(of bytes: Int) -> Int {
         Int((Double(bytes) * lineBytes).squareRoot())
     }
 
-    /// What such a collection is to be stored as; nil when it can stay as it is.
+    /// Returns the root record and new chunks to store for the value, or nil if it can be stored
+    /// unchanged.
     ///
-    /// - Parameter size: of a piece of a list, in bytes.
+    /// - Parameter size: The chunk size for lists, in bytes.
     static func folded(
         _ value: StoredValue, of key: Key, under version: Version, size: Int
     ) -> LongList.Folded? {
@@ -95,10 +97,11 @@ struct LongTable: Hashable, Sendable {
         let most = max(size / 8, usualPiece(of: table.byName.bytes))
         table.byName.cut(to: most)
         table.byScore.cut(to: most)
-        // Where one element is nearly all there is, nothing is gained.
+        // Chunking gains nothing if a single element makes up almost the entire collection.
         guard !isNew || table.byName.pieces.count > 1 else { return nil }
         var new = LongList.NewPieces(of: key, version)
-        // Searches find members where they are in order.
+        // Grep searches only the score-ordered chunks of a sorted set, so the copy by name has its
+        // own content type.
         let type = table.type == .sortedSet ? ContentType.pieceByName : .piece
         table.byName.name { new.add($0, type) }
         table.byScore.name { new.add($0, .piece) }
@@ -112,7 +115,8 @@ struct LongTable: Hashable, Sendable {
 
     // MARK: Members of a sorted set
 
-    /// Members come, go or get other scores: those of `old` are there, and then those of `new`.
+    /// Replaces the members in `old`, which must exist, with those in `new`. This adds members,
+    /// removes them or changes their scores.
     mutating func replace(_ old: [Scored], by new: [Scored], _ texts: inout PieceTexts) {
         let before = Dictionary(old.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
         let after = Dictionary(new.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
@@ -133,7 +137,8 @@ struct LongTable: Hashable, Sendable {
             text.insert(contentsOf: CollectionText.encode([member.element]), at: place)
             byScore.set(index, to: text)
         }
-        // A piece that was emptied leaves its places to the one before it, which may be missing.
+        // When a chunk becomes empty, the previous chunk takes over its range, and that chunk may
+        // not be loaded.
         for member in gone where texts.missing.isEmpty {
             if after[member.member] == nil { set(member.member, to: [], &texts) }
             let index = byScore.index(of: member)
@@ -146,7 +151,7 @@ struct LongTable: Hashable, Sendable {
         }
     }
 
-    /// Gives an element another line; with an empty one it goes.
+    /// Replaces an element's line in `byName`. An empty line removes the element.
     private mutating func set(_ name: [UInt8], to line: [UInt8], _ texts: inout PieceTexts) {
         let index = byName.index(of: NamePlace(name))
         var text = byName.text(index, &texts)
@@ -155,7 +160,7 @@ struct LongTable: Hashable, Sendable {
         byName.set(index, to: text)
     }
 
-    /// The lines of the members at these places, in their order.
+    /// Returns the lines of the members with the given ranks, in score order.
     func lines(at places: Range<Int>, _ texts: inout PieceTexts) -> [UInt8] {
         var text: [UInt8] = []
         var (start, skipped) = (0, 0)

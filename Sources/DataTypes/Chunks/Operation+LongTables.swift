@@ -1,19 +1,20 @@
 import GrepvineDistCore
 
-/// Operations on hashes, sets and sorted sets in pieces (docs/decisions/0049). Most are about some
-/// elements: they are done to a short collection of those, and what that has become is put back.
+/// Commands on chunked hashes, sets and sorted sets (decision 0049). Most commands access only a
+/// few elements. Such a command runs on a temporary unchunked collection that holds those elements,
+/// and the result is written back to the chunks.
 extension Operation {
     private static let aboutHashes = names(of: hashes + hashFields + hashExpiries)
     private static let aboutSets = names(of: sets)
     private static let aboutSortedSets = names(of: sortedSets)
 
-    /// DUMP writes the elements, too.
+    /// Returns the names of the commands plus DUMP, which also reads the elements.
     private static func names(of commands: [OperationCommand]) -> Set<String> {
         Set(commands.map(\.name) + ["dump"])
     }
 
-    /// Applies the operation to a long hash, set or sorted set. If pieces are missing, they are
-    /// listed in `StoredValue.wanted` and the reply means nothing.
+    /// Applies the command to a chunked hash, set or sorted set. If it needs chunks that are not
+    /// loaded, they are listed in `StoredValue.missingChunks` and the reply must be ignored.
     func apply(toTable value: inout StoredValue?, _ context: Context) -> OperationReply? {
         guard let stored = value else { return nil }
         let known =
@@ -24,7 +25,7 @@ extension Operation {
             }
         guard known.contains(name) else { return nil }
         guard let table = LongTable(of: stored) else {
-            return .error("ERR the value is damaged: its record names no pieces")
+            return .error("ERR the value is corrupt: its chunk index is invalid")
         }
         var (changed, texts) = (table, PieceTexts(stored.texts))
         guard let reply = apply(to: &changed, &texts, context) else {
@@ -41,7 +42,7 @@ extension Operation {
         return reply
     }
 
-    /// Nil for what needs all elements.
+    /// Applies the command to the chunks that it accesses. Returns nil if it needs all elements.
     private func apply(
         to table: inout LongTable, _ texts: inout PieceTexts, _ context: Context
     ) -> OperationReply? {
@@ -59,7 +60,8 @@ extension Operation {
         return apply(toElements: names, of: &table, &texts, context)
     }
 
-    /// All that it is about, when that is not the whole collection.
+    /// The fields or members that the command accesses, or nil if it accesses the entire
+    /// collection.
     private var namesOfElements: [[UInt8]]? {
         switch name {
         case "hget", "hexists", "hstrlen", "hsetnx", "hincrby", "hincrbyfloat":
@@ -69,7 +71,7 @@ extension Operation {
         case "hset", "hmset": return stride(from: 1, to: words.count, by: 2).map { words[$0] }
         case "hgetall", "hkeys", "hvals", "smembers", "dump": return nil
         default:
-            // `FIELDS NUMBER FIELD…`
+            // The remaining hash commands take `FIELDS NUMFIELDS FIELD…`.
             let place = words.firstIndex {
                 String(decoding: $0.prefix(16), as: UTF8.self).uppercased() == "FIELDS"
             }
@@ -79,7 +81,7 @@ extension Operation {
         }
     }
 
-    /// Does it to the pieces that may have these elements, as if there were no others.
+    /// Runs the command on only the chunks that can contain the given elements.
     private func apply(
         toElements names: [[UInt8]], of table: inout LongTable, _ texts: inout PieceTexts,
         _ context: Context
@@ -99,7 +101,7 @@ extension Operation {
         let elements = Dictionary(grouping: CollectionText.decode(new)) {
             table.byName.index(of: NamePlace($0))
         }
-        // Later ones first, because a piece without elements goes.
+        // Update in reverse order, because removing an empty chunk shifts the later indexes.
         for (place, old) in zip(places, old).reversed() {
             let new = CollectionText.encode(elements[place] ?? [])
             if new != old { table.byName.set(place, to: new) }
@@ -107,8 +109,8 @@ extension Operation {
         return reply
     }
 
-    /// HSCAN, SSCAN and ZSCAN answer some pieces at a time. The cursor is the place from which to
-    /// go on: whatever is there all the time is found.
+    /// Implements HSCAN, SSCAN and ZSCAN, returning a few chunks per call. The cursor is the name
+    /// hash at which to resume, so every element that exists throughout the scan is returned.
     private func scan(
         _ table: LongTable, _ texts: inout PieceTexts, _ context: Context
     ) -> OperationReply {
@@ -133,7 +135,7 @@ extension Operation {
         return .array([.bytes(table.byName.first(index).written), parts[1]])
     }
 
-    /// Behind COUNT.
+    /// The value of the COUNT option, 10 by default.
     private var leastScanned: Int {
         let place = words.firstIndex {
             String(decoding: $0.prefix(16), as: UTF8.self).uppercased() == "COUNT"
@@ -143,10 +145,12 @@ extension Operation {
         return Int(clamping: count)
     }
 
-    /// More are picked from all elements.
+    /// The largest count for which random elements are picked chunk by chunk. A larger count loads
+    /// the entire collection.
     private static let mostPicked = 10_000
 
-    /// Elements at random: it is done to a collection of as many as it needs.
+    /// Implements SPOP and the random-element commands by running them on a random sample of the
+    /// requested size.
     private func pick(
         from table: inout LongTable, _ texts: inout PieceTexts, _ context: Context
     ) -> OperationReply? {
@@ -179,7 +183,8 @@ extension Operation {
         return reply
     }
 
-    /// What else there is to do is done to all elements at once.
+    /// Loads all chunks and runs the command on the reassembled collection. This is the fallback
+    /// for all other commands.
     private func apply(
         toWhole table: LongTable, in value: inout StoredValue?, _ context: Context
     ) -> OperationReply {

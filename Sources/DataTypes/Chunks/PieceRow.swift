@@ -1,16 +1,16 @@
 import GrepvineDistCore
 
-/// Where an element of a long collection has its place among the pieces.
+/// The sort key that determines which chunk holds an element of a chunked collection.
 protocol PiecePlace: Comparable, Hashable, Sendable {
     init(_ element: Element)
-    /// As `written` says it; any place for a text that says none.
+    /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
     init(written: ArraySlice<UInt8>)
-    /// Without line feeds.
+    /// The position as stored in the root record. It contains no line feed.
     var written: [UInt8] { get }
 }
 
-/// A place by a hash of the element's name. It is below 2^48, so that every client can say it as a
-/// cursor. Stored collections rest on it: the hash must stay what it is.
+/// A position given by the hash of an element's name. It is below 2^48, so every client can
+/// represent it as a SCAN cursor. The hash is part of the storage format and must not change.
 struct NamePlace: PiecePlace {
     let number: UInt64
 
@@ -24,7 +24,7 @@ struct NamePlace: PiecePlace {
         number = written.reduce(0) { $0 &* 10 &+ UInt64($1 &- 48) }
     }
 
-    /// Nil for a word that is no cursor.
+    /// Parses a SCAN cursor. Returns nil if the argument is not a valid cursor.
     init?(cursor word: [UInt8]) {
         guard (1...15).contains(word.count), word.allSatisfy({ (48...57).contains($0) })
         else { return nil }
@@ -42,22 +42,24 @@ extension Scored: PiecePlace {
     var written: [UInt8] { Array(CollectionText.encode([element]).dropLast()) }
 }
 
-/// Pieces of a long collection in an order. Each has the elements from its first place to that of
-/// the next one, and the first piece those before it as well.
+/// The ordered list of a collection's chunks, as stored in its root record. Each chunk holds the
+/// elements from its lower bound up to that of the next chunk. The first chunk also holds any
+/// elements below its lower bound.
 ///
-/// There may be hundreds of them, and most operations are about one or two: what the record says of
-/// a piece is read when somebody asks.
+/// A collection can have hundreds of chunks while most commands access one or two, so a chunk's
+/// name and lower bound are parsed on demand.
 struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
     struct Piece: Hashable, Sendable {
         let elements: Int
         let bytes: Int
-        /// Where its line in the record is: a tab, its name, elements, bytes and first place, each
-        /// behind a tab. Empty for one that is not stored yet.
+        /// The byte range of the chunk's line in the root record. The line has the name, element
+        /// count, size and lower bound, each preceded by a tab. Empty if the chunk is not stored
+        /// yet.
         fileprivate var line: Range<Int> = 0..<0
         fileprivate var new: New?
     }
 
-    /// What is not stored yet.
+    /// The contents of a chunk that is not stored yet.
     fileprivate struct New: Hashable, Sendable {
         let first: Place
         let text: [UInt8]
@@ -65,12 +67,12 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
     }
 
     private(set) var pieces: [Piece] = []
-    /// The text of the record.
+    /// The text of the root record.
     private var record: [UInt8] = []
 
     init() {}
 
-    /// Everything in one piece, which is not stored yet.
+    /// Creates an index with all of `text` in one chunk, which is not stored yet.
     init(_ text: [UInt8]) {
         guard !text.isEmpty else { return }
         pieces = [Self.piece(text, from: Place(CollectionText.element(text[...])))]
@@ -90,7 +92,8 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
 
     var hasNewPieces: Bool { pieces.contains { $0.new != nil } }
 
-    /// What the keys of the stored pieces have behind that of the collection.
+    /// The names of the stored chunks. A chunk's key is the collection's key with the name as a
+    /// suffix.
     var names: [[UInt8]] { pieces.indices.compactMap(name) }
 
     private func name(_ index: Int) -> [UInt8]? {
@@ -99,7 +102,8 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         return Array(record[(piece.line.lowerBound + 1)...].prefix { $0 != Self.tab })
     }
 
-    /// None of a piece's elements comes before this place, but in the first piece.
+    /// Returns the lowest position that a chunk covers. Only the first chunk can hold elements
+    /// below it.
     func first(_ index: Int) -> Place {
         let piece = pieces[index]
         if let new = piece.new { return new.first }
@@ -111,14 +115,14 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         return Place(written: record[(start + 1)..<(piece.line.upperBound - 1)])
     }
 
-    /// The lines of a piece; none where there is no piece.
+    /// Returns the lines of a chunk, or no bytes if the chunk does not exist or is not loaded.
     func text(_ index: Int, _ texts: inout PieceTexts) -> [UInt8] {
         guard index < pieces.count else { return [] }
         if let new = pieces[index].new { return new.text }
         return texts.text(of: name(index) ?? [])
     }
 
-    /// The piece that has what is at this place, if there is anything.
+    /// Returns the index of the chunk whose range covers the position.
     func index(of place: Place) -> Int {
         var (low, high) = (0, pieces.count)
         while low < high {
@@ -128,9 +132,10 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         return max(0, low - 1)
     }
 
-    /// Gives a piece other lines. One without any goes, and those beside it cover its places.
+    /// Replaces the lines of a chunk. An empty chunk is removed, and a neighbour takes over its
+    /// range.
     mutating func set(_ index: Int, to text: [UInt8]) {
-        // Somebody may have deleted the last piece by its own key.
+        // The index can be empty if a client deleted the last chunk directly by its key.
         guard index < pieces.count else {
             if !text.isEmpty { self = Self(text) }
             return
@@ -142,12 +147,12 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         pieces[index] = Self.piece(text, from: first(index))
     }
 
-    /// Adds a piece behind all others.
+    /// Appends a chunk after all others.
     mutating func append(_ text: [UInt8]) { pieces += Self(text).pieces }
 
     mutating func removeFirst(_ count: Int) { pieces.removeFirst(count) }
 
-    /// Cuts new pieces that have grown to more than twice a size.
+    /// Splits the unstored chunks that are larger than twice `size`.
     mutating func cut(to size: Int) {
         let isLong = { (piece: Piece) in piece.new != nil && piece.bytes > 2 * size }
         guard pieces.contains(where: isLong) else { return }
@@ -162,11 +167,11 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
             .sorted { $0.place < $1.place }
         var pieces: [Piece] = []
         var text: [UInt8] = []
-        // The first piece of a row has elements before its first place.
+        // The first chunk of an index can hold elements below its lower bound.
         var first = min(new.first, elements.first?.place ?? new.first)
         var last: Place?
         for (place, element) in elements {
-            // What shares a place stays together.
+            // Elements with the same position must stay in the same chunk.
             if text.count >= size, place != last {
                 pieces.append(Self.piece(text, from: first))
                 (text, first) = ([], place)
@@ -177,7 +182,7 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         return pieces + [Self.piece(text, from: first)]
     }
 
-    /// Names the pieces that are not stored yet.
+    /// Assigns a name to each chunk that is not stored yet.
     mutating func name(_ name: (_ text: [UInt8]) -> [UInt8]?) {
         for index in pieces.indices {
             guard let new = pieces[index].new, let name = name(new.text) else { continue }
@@ -185,13 +190,14 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         }
     }
 
-    // MARK: Text
+    // MARK: Encoding
 
     private static var tab: UInt8 { CollectionText.tab }
-    /// Above all that a piece can have: a record that says more is damaged.
+    /// Exclusive upper bound on a chunk's element count and size. A root record that exceeds it is
+    /// corrupt.
     private static var most: Int { 1 << 40 }
 
-    /// A line for each piece.
+    /// Appends one line per chunk to `text`.
     func write(to text: inout [UInt8]) {
         for piece in pieces {
             guard let new = piece.new else {
@@ -206,14 +212,15 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
         }
     }
 
-    /// Reads so many lines of a record from a place on, or all that there are.
+    /// Parses `count` chunk lines of a root record from offset `start`, or all remaining lines by
+    /// default.
     ///
-    /// - Returns: nil when one of them names no piece.
+    /// - Returns: nil if a line is malformed or missing.
     init?(_ record: [UInt8], from start: inout Int, count: Int = .max) {
         self.record = record
         while start < record.count, pieces.count < count {
             let first = start
-            // Where the last three fields begin, and their numbers.
+            // The number of fields read so far, and the values of the two numeric fields.
             var (fields, elements, bytes) = (0, 0, 0)
             while fields < 4 {
                 guard start < record.count, record[start] == Self.tab else { return nil }
@@ -239,9 +246,9 @@ struct PieceRow<Place: PiecePlace>: Hashable, Sendable {
     }
 }
 
-/// The texts of pieces that were read, and the names of those that an operation needs as well.
-/// While any is missing, what the operation has made means nothing, and it is done anew with all of
-/// them.
+/// The chunks loaded for a command, and the names of those that it requested but that are not
+/// loaded. If any chunk is missing, the command's result is discarded and the command is retried
+/// after loading them.
 struct PieceTexts {
     private let known: [[UInt8]: [UInt8]]
     private(set) var missing: [[UInt8]] = []

@@ -1,8 +1,9 @@
 import GrepvineDistCore
 
-/// The chunks of a collection of any type.
+/// Access to the chunks of a collection of any type.
 extension StoredValue {
-    /// The text of all elements. Nil when pieces are missing, which are then wanted.
+    /// Returns the text of all list elements. If chunks are not loaded, records them in
+    /// `missingChunks` and returns nil.
     mutating func whole(_ list: LongList) -> [UInt8]? {
         let missing = list.names.filter { texts[$0] == nil }
         guard missing.isEmpty else {
@@ -12,8 +13,9 @@ extension StoredValue {
         return list.text(with: texts)
     }
 
-    /// All elements of a collection in pieces as a short one. Nil when pieces are missing, which
-    /// are then wanted; when none are, the value is damaged.
+    /// Returns a chunked collection as one unchunked value. If chunks are not loaded, records them
+    /// in `missingChunks` and returns nil. A nil result without missing chunks means that the value
+    /// is corrupt.
     mutating func joined() -> StoredValue? {
         var whole: [UInt8]?
         if let list = LongList(of: self) {
@@ -33,7 +35,7 @@ extension StoredValue {
         return StoredValue(whole, contentType.whenShort, expiry: expiry)
     }
 
-    /// Size of all elements in bytes, including those in pieces.
+    /// The size of all elements in bytes, including those in chunks.
     var bytesInAll: Int {
         switch contentType {
         case .longList: LongList(of: self)?.bytes ?? bytes.count
@@ -42,15 +44,15 @@ extension StoredValue {
         }
     }
 
-    /// The names of the pieces that it has and that are stored.
+    /// The names of the value's stored chunks.
     var pieceNames: [[UInt8]] {
         if case .table(let table)? = parts { return table.names }
         if case .stream(let stream)? = parts { return stream.older.names }
         return contentType.hasPieces ? LongList.names(in: bytes) : []
     }
 
-    /// What operations have made of a hash, a set or a sorted set in pieces. When one piece is left,
-    /// that is all.
+    /// Returns the value that represents a modified chunked table. A table with only one chunk left
+    /// becomes an unchunked collection, and an empty table becomes nil.
     func keeping(_ table: LongTable, _ texts: inout PieceTexts) -> StoredValue? {
         let rows = table.type == .sortedSet ? table.byScore.pieces.count : table.byName.pieces.count
         guard rows < 2 else { return StoredValue(.table(table), contentType, expiry: expiry) }

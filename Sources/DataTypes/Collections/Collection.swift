@@ -1,12 +1,12 @@
 import GrepvineDistCore
 
-/// Elements of a hash, a list, a set or a sorted set. They are kept as text that people and grep
-/// can read: one element a line, and behind a tab the value of a field or the score of a member.
-/// Tabs, line feeds and backslashes inside of them are written `\t`, `\n` and `\\`.
+/// An element of a hash, list, set or sorted set. Collections are stored as text that people and
+/// grep can read: one element per line, followed by a tab and the field's value or the member's
+/// score. Tabs, line feeds and backslashes in the data are escaped as `\t`, `\n` and `\\`.
 struct Element: Hashable, Sendable {
     var name: [UInt8]
     var value: [UInt8]?
-    /// When the element expires, if it is a field of a hash.
+    /// The expiry time of a hash field, if it has one.
     var expiry: WallTime?
 
     init(_ name: [UInt8], _ value: [UInt8]? = nil, expiry: WallTime? = nil) {
@@ -16,6 +16,7 @@ struct Element: Hashable, Sendable {
     }
 }
 
+/// Encodes and decodes the line-based text format in which collections are stored.
 enum CollectionText {
     static let tab = UInt8(ascii: "\t")
     static let lineFeed = UInt8(ascii: "\n")
@@ -53,8 +54,8 @@ enum CollectionText {
         }
     }
 
-    /// Any bytes give elements: what lacks its line feed or has too many parts is read as far as it
-    /// makes sense.
+    /// Decodes the elements of a collection. Decoding never fails: a missing final line feed is
+    /// tolerated and surplus columns are ignored.
     static func decode(_ text: [UInt8]) -> [Element] {
         var elements: [Element] = []
         var element = Element([])
@@ -120,7 +121,8 @@ enum CollectionText {
     }
 }
 
-/// Where elements stand by their names. Few questions are answered by looking, many by a table.
+/// Finds the index of an element by name. It uses linear search for a few lookups and builds a
+/// dictionary for many.
 struct Places {
     private var table: [[UInt8]: Int]?
 
@@ -134,12 +136,13 @@ struct Places {
         table.map { $0[name] } ?? elements.firstIndex { $0.name == name }
     }
 
-    /// A new element was added at the end.
+    /// Records the index of an element that was appended.
     mutating func note(_ name: [UInt8], at place: Int) { table?[name] = place }
 }
 
 extension Operation {
-    /// The elements of a key that holds such a collection or nothing.
+    /// Returns the elements of a collection, or none if the key does not exist. Throws WRONGTYPE
+    /// for a value of another type.
     static func elements(
         _ value: StoredValue?, _ type: ContentType
     ) throws(OperationError) -> [Element] {
@@ -155,7 +158,7 @@ extension Operation {
         }
     }
 
-    /// An empty collection is no value. One that grows keeps its lifetime.
+    /// Stores the elements and keeps the key's expiry. An empty collection deletes the key.
     static func store(
         _ elements: [Element], _ type: ContentType, in value: inout StoredValue?
     ) {
@@ -166,7 +169,8 @@ extension Operation {
         value = StoredValue(.elements(elements), type, expiry: value?.expiry)
     }
 
-    /// HSCAN, SSCAN and ZSCAN answer everything at once, with the cursor that ends a scan.
+    /// Implements HSCAN, SSCAN and ZSCAN for an unchunked collection: returns all matches in one
+    /// reply, with cursor 0.
     static func scan(
         _ elements: [Element], _ words: Arguments, _ reply: (Element) -> [OperationReply]
     ) throws(OperationError) -> OperationReply {
@@ -196,7 +200,7 @@ extension Operation {
         ])
     }
 
-    /// `[COUNT [WITHVALUES | WITHSCORES]]`: elements at random, and what belongs to them.
+    /// Implements HRANDFIELD and ZRANDMEMBER, which take `[COUNT [WITHVALUES | WITHSCORES]]`.
     static func random(
         _ elements: [Element], _ words: Arguments, _ context: Context,
         _ value: (Element) -> OperationReply
@@ -213,31 +217,31 @@ extension Operation {
         return .pairs(picked.flatMap { [.bytes(elements[$0].name), value(elements[$0])] })
     }
 
-    /// So many elements are picked at once when one may come several times.
+    /// The maximum number of elements returned for a negative count, which allows repeats.
     private static let mostPicked = 1 << 20
 
     static func pickCount(_ words: Arguments) throws(OperationError) -> Int {
         let count = try words.count(1)
         guard count >= -mostPicked else {
-            throw OperationError(text: "ERR value is out of range, the least is \(-mostPicked)")
+            throw OperationError(text: "ERR value is out of range, the minimum is \(-mostPicked)")
         }
         return count
     }
 
-    /// Places of some elements, picked at random: by the time, so that the same operation does the
-    /// same wherever it is done. A negative `count` may name one several times.
+    /// Returns `count` random indexes below `total`; a negative `count` allows repeats. The
+    /// command's timestamp is the seed, so the result is the same on any node that executes the
+    /// command.
     static func pick(_ count: Int, of total: Int, _ context: Context) -> [Int] {
         guard total > 0 else { return [] }
         let seed = UInt64(bitPattern: context.now.milliseconds &* 1000 &+ context.microseconds)
         let die = { (number: Int, sides: Int) in
-            // Odd constants, because nothing times zero is random.
+            // Mix in odd constants, because a zero seed or index would make the product zero.
             let roll = Mix.fold(
                 seed ^ 0x9e37_79b9_7f4a_7c15, UInt64(number) &+ 0xbf58_476d_1ce4_e5b9)
             return Int(roll % UInt64(sides))
         }
         if count < 0 { return (0..<min(-count, mostPicked)).map { die($0, total) } }
-        // As if all places stood in a row and each pick changed its place with one behind it: only
-        // those that have moved are remembered.
+        // A partial Fisher-Yates shuffle that stores only the indexes that were swapped.
         var moved: [Int: Int] = [:]
         return (0..<min(count, total)).map { index in
             let other = index + die(index, total - index)

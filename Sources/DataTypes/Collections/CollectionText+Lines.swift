@@ -1,19 +1,20 @@
 import GrepvineDistCore
 
-/// Looking into a collection without reading it into elements. An element is a line: its own line
-/// feeds are escaped.
+/// Searches in a collection's text without decoding it. Each element is exactly one line, because
+/// line feeds in the data are escaped.
 extension CollectionText {
     private static let feeds: UInt64 = 0x0a0a_0a0a_0a0a_0a0a
     private static let low: UInt64 = 0x7f7f_7f7f_7f7f_7f7f
 
-    /// The highest bit of each byte that is a line feed, for eight bytes from a place on.
+    /// Reads eight bytes at `offset` and returns a mask with the top bit set in each byte that is a
+    /// line feed.
     @inline(__always)
     private static func marks(_ text: RawSpan, _ offset: Int) -> UInt64 {
         let word = UInt64(littleEndian: text.word(offset)) ^ feeds
         return ~(((word & low) + low) | word | low)
     }
 
-    /// How many elements there are.
+    /// Returns the number of elements.
     static func count(_ lines: [UInt8]) -> Int {
         let text = unsafe lines.span.bytes
         var (count, index) = (0, 0)
@@ -28,7 +29,8 @@ extension CollectionText {
         return count
     }
 
-    /// Line feeds are counted in stretches of so many bytes: a lane of one byte holds no more.
+    /// The number of bytes per SIMD batch when counting line feeds. Each 8-bit lane can count to
+    /// 255.
     private static let stretch = 16 * 255
 
     private static func feeds(in text: RawSpan, from start: Int) -> Int {
@@ -41,7 +43,7 @@ extension CollectionText {
         return Int(SIMD16<UInt16>(truncatingIfNeeded: sums).wrappedSum())
     }
 
-    /// Where the next line feed is; the end of the text when there is none.
+    /// Returns the offset of the next line feed, or the end of the text if there is none.
     private static func feed(in text: RawSpan, from start: Int) -> Int {
         var index = start
         while index + 8 <= text.byteCount {
@@ -53,7 +55,7 @@ extension CollectionText {
         return index
     }
 
-    /// Where so many lines from the start on end, behind the last line feed.
+    /// Returns the offset just past the first `count` lines from `start`.
     static func end(ofFirst count: Int, in lines: [UInt8], from start: Int = 0) -> Int {
         let text = unsafe lines.span.bytes
         var (end, left) = (start, count)
@@ -70,7 +72,7 @@ extension CollectionText {
         return end
     }
 
-    /// Where so many lines before the end begin.
+    /// Returns the offset at which the last `count` lines begin.
     static func start(ofLast count: Int, in lines: [UInt8]) -> Int {
         var (start, left) = (lines.count, count)
         while left > 0, start > 0 {
@@ -81,13 +83,14 @@ extension CollectionText {
         return start
     }
 
-    /// The lines of these elements.
+    /// Returns the byte range of the elements with the given indexes.
     static func lines(at places: Range<Int>, in lines: [UInt8]) -> Range<Int> {
         let start = end(ofFirst: places.lowerBound, in: lines)
         return start..<end(ofFirst: places.count, in: lines, from: start)
     }
 
-    /// Where the first line begins that does not come before something. The lines must be in order.
+    /// Returns the offset of the first line for which `isBefore` is false, by binary search. The
+    /// lines must be sorted.
     static func firstLine(
         in lines: [UInt8], from start: Int = 0, behind isBefore: (ArraySlice<UInt8>) -> Bool
     ) -> Int {
@@ -105,7 +108,8 @@ extension CollectionText {
         decode(Array(line)).first ?? Element([])
     }
 
-    /// The line of an element, with its line feed; nil when there is none.
+    /// Returns the byte range of the named element's line, including its line feed, or nil if there
+    /// is no such element.
     static func line(of name: [UInt8], in lines: [UInt8]) -> Range<Int>? {
         var written: [UInt8] = []
         append(name, to: &written)
@@ -120,8 +124,8 @@ extension CollectionText {
         }
 
         if let first = line(at: 0) { return first }
-        // Three bytes tell most places apart: the line feed before the name, its last byte, and
-        // what stands behind it.
+        // Comparing three bytes rules out most offsets: the line feed before the name, the name's
+        // last byte, and the separator after it.
         let feeds = SIMD16<UInt8>(repeating: lineFeed)
         let tabs = SIMD16<UInt8>(repeating: tab)
         let last = SIMD16<UInt8>(repeating: written.last ?? lineFeed)

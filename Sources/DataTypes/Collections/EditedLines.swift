@@ -1,13 +1,13 @@
-/// A long hash, set or sorted set of which many elements change one after the other: its text as it
-/// was, and what has become of some elements since.
+/// A large hash, set or sorted set during a batch of updates: its original text plus an overlay of
+/// changed elements.
 struct EditedLines: Hashable, Sendable {
     private struct Edit: Hashable {
-        /// Where the element was in the text; nil for a new one.
+        /// The element's byte range in the original text, or nil for a new element.
         let line: Range<Int>?
-        /// Nil while it is gone.
+        /// The current element, or nil if it is deleted.
         var element: Element?
-        /// New elements stand behind the others, in this order, unless scores tell. Nil for one
-        /// that stays where it was.
+        /// The order in which new elements are appended, unless the collection is sorted by score.
+        /// Nil for an element that keeps its position.
         var number: Int?
     }
 
@@ -15,7 +15,7 @@ struct EditedLines: Hashable, Sendable {
     private let isByScore: Bool
     private var edits: [[UInt8]: Edit] = [:]
     private var added = 0
-    /// The text to be has no more bytes.
+    /// Upper bound on the size of `encoded`, in bytes.
     private(set) var mostBytes: Int
 
     init(_ text: [UInt8], isByScore: Bool) {
@@ -44,13 +44,13 @@ struct EditedLines: Hashable, Sendable {
         return Edit(line: line, element: line.map { CollectionText.element(text[$0]) })
     }
 
-    /// Nothing is left.
+    /// Whether all elements have been deleted.
     var isEmpty: Bool {
         edits.values.allSatisfy { $0.element == nil }
             && edits.values.reduce(0) { $0 + ($1.line?.count ?? 0) } == text.count
     }
 
-    /// The text with all edits.
+    /// The text with all edits applied.
     var encoded: [UInt8] {
         var pieces: [(place: Int, end: Int, new: [UInt8])] = []
         for element in newElements {
@@ -89,6 +89,6 @@ struct EditedLines: Hashable, Sendable {
 }
 
 extension Element {
-    /// Upper bound on the bytes of the element's line, even if everything in it is escaped.
+    /// Upper bound on the size of the element's line in bytes, assuming that every byte is escaped.
     var mostBytes: Int { 2 * (name.count + (value?.count ?? 0)) + 24 }
 }

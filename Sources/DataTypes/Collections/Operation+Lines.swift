@@ -1,9 +1,11 @@
 import GrepvineDistCore
 
-/// What programs do most to long collections, done to the lines that it concerns. Reading all of a
-/// collection into elements and writing them again takes a thousand times as long.
+/// The fast path for common commands on large unchunked collections, which reads or edits only the
+/// affected lines. Decoding and re-encoding the entire collection takes about a thousand times as
+/// long.
 extension Operation {
-    /// Nil when it must go the usual way; then nothing has happened.
+    /// Applies the command directly to the collection's text. Returns nil if the command needs the
+    /// general path; it has then had no effect.
     func apply(toLinesOf value: inout StoredValue?, _ context: Context) -> OperationReply? {
         guard let type = value?.contentType else { return begin(&value, context) }
         guard type.isCollection else { return nil }
@@ -21,13 +23,14 @@ extension Operation {
         return apply(to: line, of: text, in: &value, context)
     }
 
-    /// One of many operations on a long collection.
+    /// Applies the command to an `EditedCollection`, as one of a batch. Returns nil if that is not
+    /// possible.
     private func edit(
         _ value: inout StoredValue?, _ type: ContentType, _ context: Context
     ) -> OperationReply? {
         let singles =
             onlyElement(of: type).map { [(name: $0, operation: self)] } ?? singles(of: type)
-        // Bytes may be escaped, and scores are written out.
+        // Allow for escaping and for the decimal form of scores.
         let most = 2 * size + 64 * words.count
         guard !singles.isEmpty,
             value?.staysEdited(adding: most, within: context.longestValue) == true
@@ -44,8 +47,8 @@ extension Operation {
         return singles.count > 1 ? .integer(sum) : last
     }
 
-    /// This operation split into one per element, whose replies are added up; empty when it cannot
-    /// be split.
+    /// Splits the command into one command per element, whose integer replies are summed. Returns
+    /// an empty array if it cannot be split.
     private func singles(of type: ContentType) -> [(name: [UInt8], operation: Operation)] {
         switch (type, name) {
         case (.hash, "hdel"), (.set, "sadd"), (.set, "srem"), (.sortedSet, "zrem"):
@@ -62,7 +65,7 @@ extension Operation {
         }
     }
 
-    /// The only element of such a collection that it is about; nil when there may be others.
+    /// Returns the only field or member that the command accesses, or nil if it may access others.
     private func onlyElement(of type: ContentType) -> [UInt8]? {
         switch (type, name) {
         case (.hash, "hget"), (.hash, "hexists"), (.hash, "hstrlen"), (.hash, "hdel"),
@@ -72,13 +75,14 @@ extension Operation {
         case (.hash, "hset"), (.hash, "hsetnx"), (.hash, "hincrby"), (.hash, "hincrbyfloat"):
             words.count == 3 ? words[1] : nil
         case (.sortedSet, "zincrby"): words.count == 3 ? words[2] : nil
-        // With one option at most.
+        // ZADD with one member and at most one option.
         case (.sortedSet, "zadd"): (3...4).contains(words.count) ? words.last : nil
         default: nil
         }
     }
 
-    /// The first element of a collection, so that others can be added to its text.
+    /// Creates a collection from its first element and stores it as text, so that later commands
+    /// can use the fast path.
     private func begin(_ value: inout StoredValue?, _ context: Context) -> OperationReply? {
         let isFirst = words.count == 2 && name == "sadd" || words.count == 3 && name == "hset"
         guard isFirst || words.count == 3 && name == "zadd" else { return nil }
@@ -87,9 +91,10 @@ extension Operation {
         return reply
     }
 
-    /// Does it to some of the lines, as if there were no others.
+    /// Runs the command on a collection that consists only of the given lines, and splices the
+    /// result back into the text.
     ///
-    /// - Parameter words: what it is for those lines.
+    /// - Parameter arguments: A replacement command, adjusted to those lines.
     func apply(
         to lines: Range<Int>, of text: [UInt8], in value: inout StoredValue?, _ context: Context,
         as words: [[UInt8]]? = nil
@@ -141,12 +146,13 @@ extension Operation {
         }
     }
 
-    /// `0 -1`: from the first place to the last.
+    /// The arguments `0 -1`, which select all elements.
     static let everything = [Array("0".utf8), Array("-1".utf8)]
 
-    /// The lines of the places that two of the words say.
+    /// Returns the byte range of the elements selected by a start argument and the stop argument
+    /// after it.
     ///
-    /// - Parameter isReversed: places count from the end.
+    /// - Parameter isReversed: Whether the indexes count from the end.
     func lines(from word: Int, of text: [UInt8], isReversed: Bool = false) -> Range<Int>? {
         guard let first = Int64(decimal: words[word]), let last = Int64(decimal: words[word + 1])
         else { return nil }
@@ -157,7 +163,7 @@ extension Operation {
             in: text)
     }
 
-    /// Takes elements, one or so many as the word behind the name says.
+    /// Pops one element from the head or the tail, or as many as the count argument specifies.
     func pop(
         atHead: Bool, from value: inout StoredValue?, _ text: [UInt8], _ context: Context
     ) -> OperationReply? {

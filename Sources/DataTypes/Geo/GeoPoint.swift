@@ -10,25 +10,25 @@ import GrepvineDistCore
     import func Glibc.sin
 #endif
 
-/// A place on earth as Redis keeps it: a score of a sorted set with 52 bits, of which those at even
-/// places narrow down the latitude and the others the longitude. So it is right to within 0.6 m.
+/// A geospatial position as Redis stores it: a 52-bit geohash used as a sorted set score, with the
+/// latitude in the even bits and the longitude in the odd bits. It is accurate to 0.6 m.
 struct GeoPoint: Hashable {
-    /// In degrees.
+    /// The longitude in degrees. The latitude is also in degrees.
     let longitude: Double
     let latitude: Double
 
     private static let steps = 26
-    /// What the projection of most maps leaves out near the poles.
+    /// The latitude limit of the Web Mercator projection, in degrees.
     private static let highest = 85.05112878
 
-    /// Nil for places that are none, or too near to a pole.
+    /// Returns nil if the coordinates are out of range or too close to a pole.
     init?(longitude: Double, latitude: Double) {
         guard abs(longitude) <= 180, abs(latitude) <= Self.highest else { return nil }
         self.longitude = longitude
         self.latitude = latitude
     }
 
-    /// The middle of the cell that a score names.
+    /// Creates the point at the centre of the cell that a score encodes.
     init(score: Double) {
         let bits = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
         latitude = Self.middle(Self.even(bits), within: Self.highest)
@@ -37,10 +37,11 @@ struct GeoPoint: Hashable {
 
     var score: UInt64 { cell(latitudes: Self.highest) }
 
-    /// The name that maps have for the cell: eleven letters.
+    /// The standard 11-character geohash string, as returned by GEOHASH.
     var name: [UInt8] {
         let letters = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
-        // Their latitudes go up to the poles. The last letter would need three more bits.
+        // Standard geohashes cover latitudes up to ±90°. The last character would need three more
+        // bits, so it is always "0".
         let bits = cell(latitudes: 90)
         return (1...10).map { (place: Int) -> UInt8 in
             let letter: UInt64 = bits >> UInt64(52 - place * 5) & 31
@@ -65,17 +66,17 @@ struct GeoPoint: Hashable {
         return max(-limit, min(limit, (first + last) / 2))
     }
 
-    /// Puts a zero behind each bit.
+    /// Moves bit i to bit 2i, for interleaving.
     private static func spread(_ number: UInt64) -> UInt64 {
         (0..<steps).reduce(0) { $0 | (number >> $1 & 1) << (2 * $1) }
     }
 
-    /// The bits at even places.
+    /// Extracts the even bits, which reverses `spread`.
     private static func even(_ bits: UInt64) -> UInt64 {
         (0..<steps).reduce(0) { $0 | (bits >> (2 * $1) & 1) << $1 }
     }
 
-    /// In metres, on a ball (haversine).
+    /// Returns the great-circle distance in metres, by the haversine formula.
     func distance(to other: GeoPoint) -> Double {
         let (first, second) = (Self.radians(latitude), Self.radians(other.latitude))
         let across = sin((second - first) / 2)
@@ -89,10 +90,10 @@ struct GeoPoint: Hashable {
     private static func radians(_ degrees: Double) -> Double { degrees * .pi / 180 }
 }
 
-/// What GEOSEARCH and its elder kin look for.
+/// The parsed options of a GEOSEARCH or GEORADIUS query.
 struct GeoSearch {
     enum Shape {
-        /// In metres.
+        /// All dimensions of a shape are in metres.
         case circle(radius: Double)
         case box(width: Double, height: Double)
     }
@@ -101,22 +102,22 @@ struct GeoSearch {
         let member: [UInt8]
         let score: Double
         let point: GeoPoint
-        /// From the middle, in metres.
+        /// The distance from the centre of the search, in metres.
         let distance: Double
     }
 
     var member: [UInt8]?
     var centre: GeoPoint?
     var shape: Shape?
-    /// Metres in the unit that distances are told in.
+    /// The unit of distances in the reply, in metres.
     var unit = 1.0
-    /// Nearest first, or farthest first; nil for any order.
+    /// True for nearest first, false for farthest first, nil if no order was requested.
     var isAscending: Bool?
     var count: Int?
     var isAny = false
-    /// What is told of each member: COORD, DIST, HASH.
+    /// The extra data to return for each member: COORD, DIST or HASH.
     var parts: Set<String> = []
-    /// Where the result is kept, and whether distances are its scores.
+    /// The destination key, if the result is stored.
     var target: [UInt8]?
     var keepsDistances = false
 
@@ -176,7 +177,7 @@ extension OperationReply {
         .array([.double(point.longitude), .double(point.latitude)])
     }
 
-    /// With four decimals.
+    /// Returns a distance formatted with four decimal places.
     static func distance(_ distance: Double) -> OperationReply {
         let parts = Int64((distance * 10_000).rounded())
         let rest = String(parts % 10_000)

@@ -1,9 +1,10 @@
 import GrepvineDistCore
 
-/// Places on earth: sorted sets whose scores say where their members are.
+/// The geospatial commands. A geospatial index is a sorted set whose scores encode the positions of
+/// its members.
 extension Operation {
     static let places: [OperationCommand] = [
-        .writes("geoadd", -5, "geo", "Adds places by longitude and latitude: NX, XX, CH.") {
+        .writes("geoadd", -5, "geo", "Adds members with their longitude and latitude to a geospatial index.") {
             (value, words, context) throws(OperationError) in
             var command = [Array("zadd".utf8)]
             var index = 1
@@ -20,7 +21,7 @@ extension Operation {
             if case .error(let text) = reply { throw OperationError(text: text) }
             return reply
         },
-        .reads("geodist", -4, "geo", "How far two members are from one another: M, KM, FT, MI.") {
+        .reads("geodist", -4, "geo", "Returns the distance between two members of a geospatial index.") {
             (value, words, _) throws(OperationError) in
             let unit = words.count > 3 ? try unit(words[3]) : 1
             guard words.count < 5 else { throw .syntax }
@@ -32,11 +33,11 @@ extension Operation {
             let distance = GeoPoint(score: from.score).distance(to: GeoPoint(score: to.score))
             return .distance(distance / unit)
         },
-        .reads("geohash", -2, "geo", "The names that maps have for the places of members.") {
+        .reads("geohash", -2, "geo", "Returns the positions of members as geohash strings.") {
             (value, words, _) throws(OperationError) in
             try eachPlace(value, words) { .bytes($0.name) }
         },
-        .reads("geopos", -2, "geo", "Longitude and latitude of members.") {
+        .reads("geopos", -2, "geo", "Returns the longitude and latitude of members of a geospatial index.") {
             (value, words, _) throws(OperationError) in try eachPlace(value, words) { .point($0) }
         },
     ]
@@ -65,7 +66,7 @@ extension Operation {
         return point
     }
 
-    /// How many metres it has.
+    /// Parses a distance unit and returns its length in metres.
     fileprivate static func unit(_ word: [UInt8]) throws(OperationError) -> Double {
         switch String(decoding: word.prefix(3), as: UTF8.self).lowercased() {
         case "m": return 1
@@ -82,14 +83,14 @@ extension Workspace {
     static let geoCommands: [ProgramCommand] = [
         ProgramCommand(
             "geosearch", -7, (1, 1, 1), "geo",
-            "Members within a circle or a box: FROMMEMBER, FROMLONLAT, BYRADIUS, BYBOX.",
+            "Returns the members of a geospatial index that lie within a circle or a box.",
             write: false
         ) {
             (space, words) throws(OperationError) in
             try search(&space, words[1], try GeoSearch(words, from: 2))
         },
         ProgramCommand(
-            "geosearchstore", -8, (1, 2, 1), "geo", "Keeps what GEOSEARCH finds: STOREDIST."
+            "geosearchstore", -8, (1, 2, 1), "geo", "Stores the members of a geospatial index that lie within a circle or a box."
         ) {
             (space, words) throws(OperationError) in
             var wanted = try GeoSearch(words, from: 3)
@@ -104,7 +105,8 @@ extension Workspace {
     private static func radius(_ name: String, write: Bool) -> ProgramCommand {
         let isByMember = name.contains("bymember")
         return ProgramCommand(
-            name, isByMember ? -5 : -6, (1, 1, 1), "geo", "An older form of GEOSEARCH.",
+            name, isByMember ? -5 : -6, (1, 1, 1), "geo", "Finds the members of a geospatial index within a radius. Superseded by"
+                + " GEOSEARCH.",
             further: write ? .behindStore : .none, write: write
         ) {
             (space, words) throws(OperationError) in
@@ -141,7 +143,7 @@ extension Workspace {
 }
 
 extension GeoSearch {
-    /// The words of GEOSEARCH behind its key.
+    /// Parses the GEOSEARCH arguments that follow the key.
     init(_ words: Arguments, from start: Int) throws(OperationError) {
         self.init()
         try parse(words, from: start, mayStore: false)

@@ -1,10 +1,10 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations that read or write fields and say how long they stay.
+    /// The commands that read or write hash fields and also change their expiry or delete them.
     static let hashFields: [OperationCommand] = [
         .writes(
-            "hsetex", -6, "hash", "Sets fields that expire: FNX, FXX, EX, PX, EXAT, PXAT, KEEPTTL."
+            "hsetex", -6, "hash", "Sets hash fields and, optionally, their expiry."
         ) {
             (value, words, context) throws(OperationError) in
             var fields = try fields(value, context)
@@ -48,7 +48,7 @@ extension Operation {
             return .flag(true)
         },
         .writes(
-            "hgetex", -5, "hash", "The values of fields, which then expire or stay: EX, PERSIST."
+            "hgetex", -5, "hash", "Returns the values of hash fields and optionally sets or removes their expiry."
         ) {
             (value, words, context) throws(OperationError) in
             var fields = try fields(value, context)
@@ -73,7 +73,7 @@ extension Operation {
             }
             return .array(replies)
         },
-        .writes("hgetdel", -5, "hash", "The values of fields, which are deleted.") {
+        .writes("hgetdel", -5, "hash", "Returns the values of hash fields and deletes the fields.") {
             (value, words, context) throws(OperationError) in
             var fields = try fields(value, context)
             let names = try behindFields(words, 1)
@@ -86,7 +86,8 @@ extension Operation {
         },
     ]
 
-    /// What stands behind `FIELDS NUMBER` at a place, with so many words for each field.
+    /// Returns the arguments after `FIELDS NUMFIELDS` at index `start`, and checks that their
+    /// number matches.
     static func behindFields(
         _ words: Arguments, _ start: Int, each: Int = 1
     ) throws(OperationError) -> [[UInt8]] {

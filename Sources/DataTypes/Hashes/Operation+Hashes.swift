@@ -1,18 +1,18 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations on hashes. Fields keep the order in which they were first set.
+    /// The hash commands. Fields keep their insertion order.
     static let hashes: [OperationCommand] = [
-        .writes("hset", -4, "hash", "Sets fields.") {
+        .writes("hset", -4, "hash", "Sets the values of hash fields and returns the number of new fields.") {
             (value, words, context) throws(OperationError) in
             .count(try setFields(&value, words, context))
         },
-        .writes("hmset", -4, "hash", "Sets fields, and answers OK.") {
+        .writes("hmset", -4, "hash", "Sets the values of hash fields and returns OK.") {
             (value, words, context) throws(OperationError) in
             _ = try setFields(&value, words, context)
             return .ok
         },
-        .writes("hsetnx", 4, "hash", "Sets a field that is not there.") {
+        .writes("hsetnx", 4, "hash", "Sets a hash field only if it does not exist.") {
             (value, words, context) throws(OperationError) in
             var fields = try fields(value, context)
             let name = try words[1]
@@ -21,12 +21,12 @@ extension Operation {
             store(fields, .hash, in: &value)
             return .flag(true)
         },
-        .reads("hget", 3, "hash", "The value of a field.") {
+        .reads("hget", 3, "hash", "Returns the value of a hash field.") {
             (value, words, context) throws(OperationError) in
             let name = try words[1]
             return reply(try fields(value, context).first { $0.name == name })
         },
-        .reads("hmget", -3, "hash", "The values of fields.") {
+        .reads("hmget", -3, "hash", "Returns the values of the given hash fields.") {
             (value, words, context) throws(OperationError) in
             let fields = try fields(value, context)
             let places = Places(fields, forQuestions: words.count)
@@ -35,44 +35,44 @@ extension Operation {
                     reply(places.place(of: name, in: fields).map { fields[$0] })
                 })
         },
-        .reads("hgetall", 2, "hash", "All fields and their values.") {
+        .reads("hgetall", 2, "hash", "Returns all fields and values of a hash.") {
             (value, _, context) throws(OperationError) in
             .map(
                 try fields(value, context).flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
         },
-        .reads("hkeys", 2, "hash", "The names of all fields.") {
+        .reads("hkeys", 2, "hash", "Returns all field names of a hash.") {
             (value, _, context) throws(OperationError) in
             .array(try fields(value, context).map { .bytes($0.name) })
         },
-        .reads("hvals", 2, "hash", "The values of all fields.") {
+        .reads("hvals", 2, "hash", "Returns all values of a hash.") {
             (value, _, context) throws(OperationError) in
             .array(try fields(value, context).map { .bytes($0.value ?? []) })
         },
-        .reads("hlen", 2, "hash", "How many fields there are.") {
+        .reads("hlen", 2, "hash", "Returns the number of fields in a hash.") {
             (value, _, context) throws(OperationError) in .count(try fields(value, context).count)
         },
-        .reads("hexists", 3, "hash", "Whether a field is there.") {
+        .reads("hexists", 3, "hash", "Checks whether a hash field exists.") {
             (value, words, context) throws(OperationError) in
             let name = try words[1]
             return .flag(try fields(value, context).contains { $0.name == name })
         },
-        .reads("hstrlen", 3, "hash", "The length of a field's value.") {
+        .reads("hstrlen", 3, "hash", "Returns the length of a hash field's value.") {
             (value, words, context) throws(OperationError) in
             let name = try words[1]
             return .count(
                 try fields(value, context).first { $0.name == name }?.value?.count ?? 0)
         },
-        .reads("hscan", -3, "hash", "All fields and values that match.") {
+        .reads("hscan", -3, "hash", "Iterates over the fields and values of a hash.") {
             (value, words, context) throws(OperationError) in
             try scan(try fields(value, context), words) {
                 [.bytes($0.name), .bytes($0.value ?? [])]
             }
         },
-        .reads("hrandfield", -2, "hash", "Fields at random: WITHVALUES.") {
+        .reads("hrandfield", -2, "hash", "Returns random fields of a hash.") {
             (value, words, context) throws(OperationError) in
             try random(try fields(value, context), words, context) { .bytes($0.value ?? []) }
         },
-        .writes("hdel", -3, "hash", "Deletes fields.") {
+        .writes("hdel", -3, "hash", "Deletes fields from a hash.") {
             (value, words, context) throws(OperationError) in
             var fields = try fields(value, context)
             let names = Set(words.rest(1))
@@ -82,7 +82,7 @@ extension Operation {
             store(fields, .hash, in: &value)
             return .count(before - fields.count)
         },
-        .writes("hincrby", 4, "hash", "Adds a number to a field.") {
+        .writes("hincrby", 4, "hash", "Increments a hash field by an integer.") {
             (value, words, context) throws(OperationError) in
             var field: StoredValue?
             let (name, step) = (try words[1], try words.integer(2))
@@ -100,7 +100,7 @@ extension Operation {
             store(fields, .hash, in: &value)
             return sum
         },
-        .writes("hincrbyfloat", 4, "hash", "Adds a decimal number to a field.") {
+        .writes("hincrbyfloat", 4, "hash", "Increments a hash field by a floating-point number.") {
             (value, words, context) throws(OperationError) in
             let name = try words[1]
             var fields = try fields(value, context)
@@ -118,7 +118,7 @@ extension Operation {
             store(fields, .hash, in: &value)
             return .bytes(sum)
         },
-        .writes("hpersist", -5, "hash", "Lets fields stay.") {
+        .writes("hpersist", -5, "hash", "Removes the expiry of hash fields.") {
             (value, words, context) throws(OperationError) in
             var fields = try fields(value, context)
             let replies = try eachField(words, from: 1, in: fields) { place in
@@ -128,7 +128,7 @@ extension Operation {
             if !fields.isEmpty { store(fields, .hash, in: &value) }
             return replies
         },
-        .reads("httl", -5, "hash", "Seconds until fields expire.") {
+        .reads("httl", -5, "hash", "Returns the time to live of hash fields in seconds.") {
             (value, words, context) throws(OperationError) in
             let fields = try fields(value, context)
             return try eachField(words, from: 1, in: fields) { place in
@@ -136,21 +136,21 @@ extension Operation {
                     ?? -1
             }
         },
-        .reads("hexpiretime", -5, "hash", "When fields expire, in seconds.") {
+        .reads("hexpiretime", -5, "hash", "Returns the expiry of hash fields as a Unix time in seconds.") {
             (value, words, context) throws(OperationError) in
             let fields = try fields(value, context)
             return try eachField(words, from: 1, in: fields) { place in
                 fields[place].expiry.map { $0.milliseconds / 1000 } ?? -1
             }
         },
-        .reads("hpexpiretime", -5, "hash", "When fields expire, in milliseconds.") {
+        .reads("hpexpiretime", -5, "hash", "Returns the expiry of hash fields as a Unix time in milliseconds.") {
             (value, words, context) throws(OperationError) in
             let fields = try fields(value, context)
             return try eachField(words, from: 1, in: fields) { place in
                 fields[place].expiry?.milliseconds ?? -1
             }
         },
-        .reads("hpttl", -5, "hash", "Milliseconds until fields expire.") {
+        .reads("hpttl", -5, "hash", "Returns the time to live of hash fields in milliseconds.") {
             (value, words, context) throws(OperationError) in
             let fields = try fields(value, context)
             return try eachField(words, from: 1, in: fields) { place in
@@ -160,17 +160,17 @@ extension Operation {
     ]
 
     static let hashExpiries: [OperationCommand] = [
-        ("hexpire", "EX", "in seconds"), ("hpexpire", "PX", "in milliseconds"),
-        ("hexpireat", "EXAT", "at a time in seconds"),
-        ("hpexpireat", "PXAT", "at a time in milliseconds"),
+        ("hexpire", "EX", "a time to live in seconds"), ("hpexpire", "PX", "a time to live in milliseconds"),
+        ("hexpireat", "EXAT", "a Unix time in seconds"),
+        ("hpexpireat", "PXAT", "a Unix time in milliseconds"),
     ].map { name, unit, time in
-        .writes(name, -6, "hash", "Lets fields expire \(time).") {
+        .writes(name, -6, "hash", "Sets the expiry of hash fields as \(time).") {
             (value, words, context) throws(OperationError) in
             try expireFields(&value, words, unit, context)
         }
     }
 
-    /// The fields that have not expired.
+    /// Returns the fields of a hash that have not expired.
     static func fields(
         _ value: StoredValue?, _ context: Context
     ) throws(OperationError) -> [Element] {
@@ -189,7 +189,7 @@ extension Operation {
         if let place { fields[place].value = value } else { fields.append(Element(name, value)) }
     }
 
-    /// `hset FIELD VALUE…`: how many of them are new.
+    /// Implements `HSET key FIELD VALUE…` and returns the number of new fields.
     private static func setFields(
         _ value: inout StoredValue?, _ words: Arguments, _ context: Context
     ) throws(OperationError) -> Int {
@@ -213,7 +213,8 @@ extension Operation {
         return fields.count - before
     }
 
-    /// `FIELDS NUMBER FIELD…` from a place on: an answer for each, −2 for one that is not there.
+    /// Parses `FIELDS NUMFIELDS FIELD…` at index `start` and returns one integer per field, −2 for
+    /// a field that does not exist.
     private static func eachField(
         _ words: Arguments, from start: Int, in fields: [Element], _ answer: (Int) -> Int64
     ) throws(OperationError) -> OperationReply {
@@ -225,7 +226,7 @@ extension Operation {
             })
     }
 
-    /// `hexpire NUMBER [NX | XX | GT | LT] FIELDS NUMBER FIELD…`.
+    /// Implements `HEXPIRE key TIME [NX | XX | GT | LT] FIELDS NUMFIELDS FIELD…` and its variants.
     private static func expireFields(
         _ value: inout StoredValue?, _ words: Arguments, _ unit: String, _ context: Context
     ) throws(OperationError) -> OperationReply {

@@ -1,12 +1,13 @@
 import GrepvineDistCore
 
-/// About how many different elements were added, to within 0.8 %, in at most 12 KiB. The bytes are
-/// those of Redis, so that values can be moved from one to the other.
+/// A HyperLogLog, which estimates the number of distinct elements with a standard error of 0.8 % in
+/// about 12 KiB at most. The encoding is Redis's, so values can be moved between the two.
 ///
-/// Flajolet et al. 2007; the estimate is that of Ertl 2017, "New cardinality estimation algorithms
-/// for HyperLogLog sketches".
+/// See Flajolet et al. 2007. The estimator is from Ertl 2017, "New cardinality estimation
+/// algorithms for HyperLogLog sketches".
 struct HyperLogLog {
-    /// 14 bits of a hash choose the register; it keeps how many zeroes the other 50 begin with.
+    /// The number of registers. The low 14 bits of a hash select a register, which keeps the
+    /// longest run of trailing zeros seen in the other 50 bits, plus one.
     private static let count = 1 << 14
     private static let restBits = 50
     private static let header = 16
@@ -18,7 +19,7 @@ struct HyperLogLog {
 
     init() { registers = Array(repeating: 0, count: Self.count) }
 
-    /// True when the estimate may have changed.
+    /// Adds an element. Returns true if a register changed, and so the estimate may have changed.
     mutating func add(_ element: [UInt8]) -> Bool {
         let hash = Self.hash(element)
         let register = Int(hash & UInt64(Self.count - 1))
@@ -44,7 +45,7 @@ struct HyperLogLog {
             sum = (sum + Double(histogram[place])) / 2
         }
         sum += count * Self.sigma(Double(histogram[0]) / count)
-        // One half of 1 / ln 2.
+        // The constant is 1 / (2 ln 2).
         return Int64((0.721347520444481703680 * count * count / sum).rounded())
     }
 
@@ -72,7 +73,7 @@ struct HyperLogLog {
         }
     }
 
-    /// MurmurHash64A with the seed of Redis.
+    /// MurmurHash64A with the seed that Redis uses.
     private static func hash(_ bytes: [UInt8]) -> UInt64 {
         let factor: UInt64 = 0xc6a4_a793_5bd1_e995
         var hash: UInt64 = 0xadc8_3b19 ^ (UInt64(bytes.count) &* factor)
@@ -93,9 +94,10 @@ struct HyperLogLog {
     }
 }
 
-/// The stored form of a HyperLogLog: a header, then 6 bits per register or runs of equal registers.
+/// The stored form of a HyperLogLog: a header, then either 6 bits per register (dense) or runs of
+/// equal registers (sparse).
 extension HyperLogLog {
-    /// Nil for bytes that are none.
+    /// Returns nil if the bytes are not a valid HyperLogLog.
     init?(decoding bytes: [UInt8]) {
         self.init()
         guard bytes.count >= Self.header, bytes.starts(with: Self.mark) else { return nil }
@@ -137,7 +139,8 @@ extension HyperLogLog {
     }
 
     func encoded() -> [UInt8] {
-        // The last eight bytes could hold an estimate; the top bit says that they do not.
+        // The last eight header bytes are Redis's cached cardinality; the top bit marks the cache
+        // as invalid.
         let rest = [UInt8](repeating: 0, count: 10) + [0x80]
         if let runs { return Self.mark + [1] + rest + runs }
         var bytes = Self.mark + [0] + rest
@@ -150,7 +153,7 @@ extension HyperLogLog {
         return bytes
     }
 
-    /// Nil when it would be long, or a register is too high for it.
+    /// The sparse encoding, or nil if it would exceed `maxSparseSize` or a register is above 32.
     private var runs: [UInt8]? {
         var runs: [UInt8] = []
         var start = 0
@@ -177,13 +180,13 @@ extension Workspace {
     static let estimateCommands: [ProgramCommand] = [
         ProgramCommand(
             "pfcount", -2, (1, -1, 1), "hyperloglog",
-            "About how many different elements the keys have in all.", write: false
+            "Returns the approximate cardinality of the union of HyperLogLogs.", write: false
         ) {
             (space, words) throws(OperationError) in
             .integer(try merged(&space, words.rest(1)).estimate)
         },
         ProgramCommand(
-            "pfmerge", -2, (1, -1, 1), "hyperloglog", "Puts the elements of all keys together."
+            "pfmerge", -2, (1, -1, 1), "hyperloglog", "Merges HyperLogLogs into the destination key."
         ) {
             (space, words) throws(OperationError) in
             let sum = try merged(&space, words.rest(1))
@@ -208,7 +211,7 @@ extension Workspace {
 
 extension Operation {
     static let estimates: [OperationCommand] = [
-        .writes("pfadd", -2, "hyperloglog", "Adds elements to those that are counted about.") {
+        .writes("pfadd", -2, "hyperloglog", "Adds elements to a HyperLogLog.") {
             (value, words, _) throws(OperationError) in
             var estimate = try estimate(value)
             var hasChanged = estimate == nil

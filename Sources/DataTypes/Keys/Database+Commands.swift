@@ -1,8 +1,10 @@
 package import GrepvineDistCore
 
-/// Translation of commands and replies between a database's key names and the stored keys.
+/// Translates key names in commands and replies between a database's names and the stored, prefixed
+/// keys.
 extension Database {
-    /// The key of the same name in another database; nil when there is no such database.
+    /// Returns the stored key with the same name in another database, or nil if that database does
+    /// not exist.
     static func key(_ key: [UInt8], movedTo number: Int64?) -> [UInt8]? {
         guard let number, let target = Int(exactly: number), (0..<count).contains(target),
             let name = name(of: key, in: self.number(of: key))
@@ -10,7 +12,8 @@ extension Database {
         return prefix(target) + name
     }
 
-    /// The command with the prefix before the words at these places.
+    /// Returns the command with the database's prefix added to the arguments at the given
+    /// positions.
     package static func translated(
         _ command: [[UInt8]], at places: [Int], to number: Int
     ) -> [[UInt8]] {
@@ -20,7 +23,8 @@ extension Database {
         return command
     }
 
-    /// BLPOP, XREAD and their kin answer the names of keys.
+    /// Removes the database's prefix from the key names in a reply, as returned by commands such as
+    /// BLPOP and XREAD.
     package static func translated(_ reply: OperationReply, from number: Int) -> OperationReply {
         guard number > 0 else { return reply }
         switch reply {

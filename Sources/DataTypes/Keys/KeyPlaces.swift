@@ -1,8 +1,8 @@
-/// Where the keys stand among the words of a command.
+/// Describes which arguments of a command are keys, like a Redis key specification.
 package struct KeyPlaces: Hashable, Sendable {
     /// Position of the first key; 0 when no key has a fixed position.
     package let first: Int
-    /// Position of the last key; −1 is the last word.
+    /// Position of the last key; −1 is the last argument.
     package let last: Int
     package let step: Int
     package let further: FurtherKeys
@@ -14,19 +14,20 @@ package struct KeyPlaces: Hashable, Sendable {
         self.further = further
     }
 
-    /// The fixed places in a command of so many words.
+    /// Returns the fixed key positions in a command with `count` arguments.
     package func fixed(in count: Int) -> StrideThrough<Int> {
         guard first > 0 else { return stride(from: 1, through: 0, by: 1) }
         return stride(
             from: first, through: last < 0 ? count + last : min(last, count - 1), by: step)
     }
 
-    /// Positions of all keys: the fixed ones and those that depend on the arguments.
+    /// Returns the positions of all keys, both fixed and movable.
     package func all(in count: Int, _ word: (Int) -> [UInt8]) -> [Int] {
         Array(fixed(in: count)) + further.places(in: count, word)
     }
 
-    /// Positions of all keys and of patterns that name keys: `SORT a BY weight:* GET name:*`.
+    /// Returns the positions of all keys and of patterns that name keys, as in `SORT a BY weight:*
+    /// GET name:*`.
     package func allWithPatterns(in words: [[UInt8]]) -> [Int] {
         let places = all(in: words.count) { words[$0] }
         guard String(decoding: words[0], as: UTF8.self).lowercased().hasPrefix("sort") else {
@@ -40,20 +41,22 @@ package struct KeyPlaces: Hashable, Sendable {
     }
 }
 
-/// Where keys stand among the words of a command, beside those at fixed places.
+/// Describes keys whose positions depend on other arguments (`movablekeys` in Redis).
 package enum FurtherKeys: Hashable, Sendable {
     case none
-    /// Behind the word at this place, which says how many they are: `ZUNION 2 a b`.
+    /// The keys follow a `numkeys` argument at this position: `ZUNION 2 a b`.
     case counted(Int)
-    /// Behind STREAMS, before as many names of entries: `XREAD STREAMS a b 0 0`. The word is looked
-    /// for from a place on, for a group may have the same name.
+    /// The keys follow STREAMS and precede the same number of entry IDs: `XREAD STREAMS a b 0 0`.
+    /// The search for STREAMS starts at `from`, because a consumer group may have that name.
     case behindStreams(from: Int)
-    /// Behind STORE: `SORT a STORE b`.
+    /// The key follows STORE: `SORT a STORE b`.
     case behindStore
 
+    /// Returns the positions of the movable keys.
+    ///
     /// - Parameters:
-    ///   - count: of the words, with the name of the command.
-    ///   - word: the one at a place.
+    ///   - count: The number of arguments, including the command name.
+    ///   - argument: Returns the argument at a position.
     package func places(in count: Int, _ word: (Int) -> [UInt8]) -> Range<Int> {
         switch self {
         case .none: return 0..<0

@@ -1,9 +1,9 @@
 import GrepvineDistCore
 
-/// When a key expires, as the commands say it.
+/// Converts the EX, PX, EXAT and PXAT arguments of a command to an expiry time.
 enum ExpiryWords {
-    /// The time that a number of seconds or milliseconds means; it must lie in the future of the
-    /// beginning of 1970.
+    /// Returns the expiry time for a number of seconds or milliseconds. Throws if the number is not
+    /// positive or the time overflows.
     static func time(
         _ unit: String, _ number: Int64, _ now: WallTime, command: String
     ) throws(OperationError) -> WallTime {
@@ -13,7 +13,7 @@ enum ExpiryWords {
         return time
     }
 
-    /// Nil for what lies outside of time.
+    /// Returns the expiry time, or nil if it overflows.
     static func time(_ unit: String, _ number: Int64, _ now: WallTime) -> WallTime? {
         let isSeconds = unit.hasPrefix("EX")
         let (span, overflow) = number.multipliedReportingOverflow(by: isSeconds ? 1000 : 1)
@@ -25,51 +25,52 @@ enum ExpiryWords {
 }
 
 extension Operation {
-    /// Operations on the lifetime of a key, whatever it holds.
+    /// The commands that read or change the expiry of a key.
     static let expiries: [OperationCommand] = [
-        .writes("expire", -3, "generic", "Lets a key expire in seconds: NX, XX, GT or LT.") {
+        .writes("expire", -3, "generic", "Sets a key's time to live in seconds.") {
             (value, words, context) throws(OperationError) in
             try expire(&value, words, "EX", context)
         },
-        .writes("pexpire", -3, "generic", "Lets it expire in milliseconds.") {
+        .writes("pexpire", -3, "generic", "Sets a key's time to live in milliseconds.") {
             (value, words, context) throws(OperationError) in
             try expire(&value, words, "PX", context)
         },
-        .writes("expireat", -3, "generic", "Lets it expire at a time in seconds.") {
+        .writes("expireat", -3, "generic", "Sets a key's expiry as a Unix time in seconds.") {
             (value, words, context) throws(OperationError) in
             try expire(&value, words, "EXAT", context)
         },
-        .writes("pexpireat", -3, "generic", "Lets it expire at a time in milliseconds.") {
+        .writes("pexpireat", -3, "generic", "Sets a key's expiry as a Unix time in milliseconds.") {
             (value, words, context) throws(OperationError) in
             try expire(&value, words, "PXAT", context)
         },
-        .writes("persist", 2, "generic", "Lets a key stay.") {
+        .writes("persist", 2, "generic", "Removes the expiry of a key.") {
             (value, _, _) throws(OperationError) in
             guard value?.expiry != nil else { return .flag(false) }
             value?.expiry = nil
             return .flag(true)
         },
-        .reads("ttl", 2, "generic", "Seconds until a key expires.") {
+        .reads("ttl", 2, "generic", "Returns a key's time to live in seconds.") {
             (value, _, context) throws(OperationError) in
             left(of: value, context.now) { ($0 + 500) / 1000 }
         },
-        .reads("pttl", 2, "generic", "Milliseconds until it expires.") {
+        .reads("pttl", 2, "generic", "Returns a key's time to live in milliseconds.") {
             (value, _, context) throws(OperationError) in left(of: value, context.now) { $0 }
         },
-        .reads("expiretime", 2, "generic", "When a key expires, in seconds since 1970.") {
+        .reads("expiretime", 2, "generic", "Returns a key's expiry as a Unix time in seconds.") {
             (value, _, _) throws(OperationError) in
             left(of: value, WallTime(milliseconds: 0)) { ($0 + 500) / 1000 }
         },
-        .reads("pexpiretime", 2, "generic", "When it expires, in milliseconds since 1970.") {
+        .reads("pexpiretime", 2, "generic", "Returns a key's expiry as a Unix time in milliseconds.") {
             (value, _, _) throws(OperationError) in
             left(of: value, WallTime(milliseconds: 0)) { $0 }
         },
         .writes(
-            "getex", -2, "string", "The value of a key, which then expires or stays.",
+            "getex", -2, "string", "Returns the string value of a key and optionally sets or removes its expiry.",
             getAndExpire),
     ]
 
-    /// −2 without a value, −1 without an expiry.
+    /// Returns the time from `now` until the key expires, −2 if the key does not exist, or −1 if it
+    /// has no expiry.
     private static func left(
         of value: StoredValue?, _ now: WallTime, in unit: (Int64) -> Int64
     ) -> OperationReply {
@@ -78,7 +79,7 @@ extension Operation {
         return .integer(unit(max(0, (expiry - now).wholeMilliseconds)))
     }
 
-    /// `expire NUMBER [NX | XX | GT | LT]`.
+    /// Implements `EXPIRE key TIME [NX | XX | GT | LT]` and its variants.
     private static func expire(
         _ value: inout StoredValue?, _ words: Arguments, _ unit: String, _ context: Context
     ) throws(OperationError) -> OperationReply {
@@ -103,7 +104,7 @@ extension Operation {
                 text: "ERR GT and LT options at the same time are not compatible")
         }
         guard let stored = value else { return .flag(false) }
-        // What never expires does so later than anything.
+        // For GT and LT, a key without an expiry has an infinite time to live.
         let isMet = options.allSatisfy { option in
             switch option {
             case "NX": stored.expiry == nil
@@ -117,7 +118,7 @@ extension Operation {
         return .flag(true)
     }
 
-    /// `getex [PERSIST | EX | PX | EXAT | PXAT NUMBER]`.
+    /// Implements `GETEX key [PERSIST | (EX | PX | EXAT | PXAT) TIME]`.
     private static let getAndExpire: Function = {
         (value, words, context) throws(OperationError) in
         let stored = try text(value)

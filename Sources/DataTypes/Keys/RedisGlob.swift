@@ -1,7 +1,8 @@
-/// Patterns of KEYS and SCAN: `*`, `?`, `[a-z]`, `[^a]` and `\\` before a byte that is meant as it
-/// is.
+/// Matches the glob patterns of KEYS and SCAN: `*`, `?`, `[a-z]`, `[^a]`, and a backslash to escape
+/// the next byte.
 package enum RedisGlob {
-    /// Linear in the key for each star, by going back to the last one only.
+    /// Returns whether the pattern matches the entire text. Only the last `*` is backtracked to,
+    /// which avoids exponential running time.
     package static func matches(_ pattern: ArraySlice<UInt8>, _ text: ArraySlice<UInt8>) -> Bool {
         var p = pattern.startIndex
         var t = text.startIndex
@@ -25,7 +26,8 @@ package enum RedisGlob {
         return p == pattern.endIndex
     }
 
-    /// Where the pattern goes on when the element at `p` matches `byte`.
+    /// Returns the index after the pattern token at `p` if that token matches `byte`, otherwise
+    /// nil.
     private static func step(_ pattern: ArraySlice<UInt8>, _ p: Int, _ byte: UInt8) -> Int? {
         switch pattern[p] {
         case UInt8(ascii: "?"): return p + 1

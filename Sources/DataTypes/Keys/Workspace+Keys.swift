@@ -1,10 +1,10 @@
 import GrepvineDistCore
 
-/// Commands that set, rename, copy or move several keys of any type.
+/// The multi-key commands that set, rename, copy or move keys of any type.
 extension Workspace {
     static let keyCommands: [ProgramCommand] = [
         ProgramCommand(
-            "msetnx", -3, (1, -1, 2), "string", "Sets keys if none of them has a value."
+            "msetnx", -3, (1, -1, 2), "string", "Sets several keys atomically, only if none of them exists."
         ) {
             (space, words) throws(OperationError) in
             try words.areInPairs()
@@ -15,13 +15,13 @@ extension Workspace {
             if isFree { try setAll(&space, words) }
             return .flag(isFree)
         },
-        ProgramCommand("rename", 3, (1, 2, 1), "generic", "Moves a value to another key.") {
+        ProgramCommand("rename", 3, (1, 2, 1), "generic", "Renames a key, overwriting the destination.") {
             (space, words) throws(OperationError) in
             try move(&space, words)
             return .ok
         },
         ProgramCommand(
-            "renamenx", 3, (1, 2, 1), "generic", "Moves a value to a key that has none."
+            "renamenx", 3, (1, 2, 1), "generic", "Renames a key only if the destination does not exist."
         ) {
             (space, words) throws(OperationError) in
             guard try space.value(of: try words[1]) != nil else { throw noSuchKey }
@@ -29,7 +29,7 @@ extension Workspace {
             try move(&space, words)
             return .flag(true)
         },
-        ProgramCommand("copy", -3, (1, 2, 1), "generic", "Copies a value: DB, REPLACE.") {
+        ProgramCommand("copy", -3, (1, 2, 1), "generic", "Copies the value of a key to another key.") {
             (space, words) throws(OperationError) in
             var target = try words[2]
             var isReplacing = false
@@ -65,7 +65,8 @@ extension Workspace {
         return moved
     }
 
-    /// False when there is nothing to copy, or something that would be replaced.
+    /// Copies a value. Returns false if the source does not exist, or if the destination exists and
+    /// `isReplacing` is false.
     private static func copy(
         _ space: inout Workspace, from source: [UInt8], to target: [UInt8], _ isReplacing: Bool
     ) throws(OperationError) -> Bool {

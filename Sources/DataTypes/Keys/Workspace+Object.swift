@@ -1,10 +1,10 @@
 import GrepvineDistCore
 
-/// OBJECT and MEMORY: what is asked about a key by a word before it.
+/// The OBJECT and MEMORY commands, whose key follows a subcommand.
 extension Workspace {
     static let objectCommands: [ProgramCommand] = [
         ProgramCommand(
-            "object", -2, (2, 2, 1), "generic", "ENCODING and REFCOUNT of a key.", write: false
+            "object", -2, (2, 2, 1), "generic", "Returns the encoding or the reference count of a key's value.", write: false
         ) {
             (space, words) throws(OperationError) in
             let word = try words.option(1)
@@ -12,8 +12,8 @@ extension Workspace {
                 return .array(
                     [
                         "OBJECT <subcommand> <key>. Subcommands are:", "ENCODING",
-                        "    The kind of value, in the words of Redis.", "REFCOUNT",
-                        "    Always 1.",
+                        "    Returns the name of the closest Redis encoding for the value.", "REFCOUNT",
+                        "    Always returns 1.",
                     ].map { .status($0) })
             }
             let value = try space.stored(try words[2])
@@ -22,16 +22,17 @@ extension Workspace {
             case "REFCOUNT": return value == nil ? .null : .integer(1)
             default:
                 throw OperationError(
-                    text: "ERR OBJECT \(word) is not known: only ENCODING and REFCOUNT are")
+                    text: "ERR unsupported OBJECT subcommand '\(word)'; only ENCODING and"
+                        + " REFCOUNT are supported")
             }
         },
         ProgramCommand(
-            "memory", -2, (2, 2, 1), "server", "USAGE: the bytes that a key takes at an owner.",
+            "memory", -2, (2, 2, 1), "server", "Estimates the memory that a key uses on one replica (MEMORY USAGE).",
             write: false
         ) {
             (space, words) throws(OperationError) in
             guard try words.option(1) == "USAGE" else {
-                throw OperationError(text: "ERR MEMORY USAGE is what there is; see INFO memory")
+                throw OperationError(text: "ERR only MEMORY USAGE is supported; see INFO memory")
             }
             let key = try words[2]
             return try space.stored(key).map {
@@ -40,12 +41,12 @@ extension Workspace {
         },
     ]
 
-    /// Header of a record and its place in the table, in bytes (docs/operating.md).
+    /// The size of a record's header and its key index entry, in bytes (docs/operating.md).
     private static let bytesBesideRecord = 58
 }
 
 extension StoredValue {
-    /// In the words of Redis, whose tools know no others.
+    /// The closest Redis encoding name, for OBJECT ENCODING. Redis tools recognise no other names.
     fileprivate var encoding: String {
         switch contentType {
         case .hash, .list, .set, .sortedSet: "listpack"

@@ -1,14 +1,14 @@
 import GrepvineDistCore
 
-/// SORT and SORT_RO.
+/// The SORT and SORT_RO commands.
 extension Workspace {
     static let sortingCommands: [ProgramCommand] = [
         ProgramCommand(
             "sort", -2, (1, 1, 1), "generic",
-            "Elements in order: BY, LIMIT, GET, ASC, DESC, ALPHA, STORE.", further: .behindStore,
+            "Sorts the elements of a list, set or sorted set, and returns or stores them.", further: .behindStore,
             sort),
         ProgramCommand(
-            "sort_ro", -2, (1, 1, 1), "generic", "The same as SORT without STORE.", write: false
+            "sort_ro", -2, (1, 1, 1), "generic", "Returns the sorted elements of a list, set or sorted set.", write: false
         ) {
             (space, words) throws(OperationError) in
             guard !(try Sorting(words).isStored) else { throw .syntax }
@@ -16,7 +16,8 @@ extension Workspace {
         },
     ]
 
-    /// `[BY PATTERN] [LIMIT OFFSET COUNT] [GET PATTERN]… [ASC | DESC] [ALPHA] [STORE KEY]`.
+    /// The options of SORT: `[BY PATTERN] [LIMIT OFFSET COUNT] [GET PATTERN]… [ASC | DESC] [ALPHA]
+    /// [STORE KEY]`.
     private struct Sorting {
         var by: [UInt8]?
         var limit: (offset: Int, count: Int)?
@@ -63,7 +64,7 @@ extension Workspace {
             elements = CollectionText.decode(value?.bytes ?? []).map(\.name)
         default: throw .wrongType
         }
-        // All that the patterns name is asked for at once.
+        // Request all keys that the patterns refer to in one batch.
         let patterns = [sorting.by].compactMap(\.self) + sorting.gets
         try space.prepare(
             patterns.filter { $0.contains(star) }.flatMap { pattern in
@@ -124,7 +125,8 @@ extension Workspace {
         return sorting.isReversed ? ordered.reversed() : ordered
     }
 
-    /// What a pattern means for an element: `user:*->name` is the field `name` of `user:7`.
+    /// Substitutes an element into a BY or GET pattern. For element `7`, `user:*->name` is the
+    /// field `name` of the key `user:7`.
     private static func place(
         of pattern: [UInt8], for element: [UInt8]
     ) -> (key: [UInt8], field: [UInt8]?) {

@@ -1,36 +1,38 @@
 package import GrepvineDistCore
 
-/// A list that is too long for one value (docs/decisions/0048). Its record has the elements at both
-/// ends, as text like that of any list. Those between them lie in *pieces*, text as well, each
-/// under a key of its own that is never written twice. So whoever adds to a queue or takes from it
-/// writes some kilobytes, however long it is.
+/// A list that is too large for one record (decision 0048). The root record holds the elements at
+/// both ends, in the usual text format. The elements in between are stored in *chunks* of the same
+/// format, each under its own key that is written only once. A push or pop therefore writes a few
+/// kilobytes, even on a very long list.
 ///
-/// The text of the record: a line with four numbers (bytes of the lines that name pieces, bytes of
-/// the head, elements and bytes in pieces), a line for each piece with its name, elements and bytes,
-/// then head and tail. The first lines begin with a tab, as no element does.
+/// The root record begins with a line of four numbers: the size of the chunk index, the size of the
+/// head, and the element count and size of all chunks. One line per chunk follows, with its name,
+/// element count and size, and then the head and the tail. Header and index lines begin with a tab,
+/// which no element line does.
 package struct LongList: Sendable {
     package struct Piece: Hashable, Sendable {
-        /// What its key has behind that of the list.
+        /// The suffix that is appended to the list's key to form the chunk's key.
         let name: [UInt8]
         let elements: Int
         let bytes: Int
     }
 
-    /// Lines of the first elements.
+    /// The lines of the first elements, stored in the root record.
     var head: [UInt8]
-    /// Lines of the last elements.
+    /// The lines of the last elements, stored in the root record.
     var tail: [UInt8]
-    /// The lines that name the pieces. Most of what is done to a long list only carries them along.
+    /// The chunk index, one line per chunk. It stays unparsed because most commands only copy it.
     private var index: [UInt8]
     private var inPieces: (elements: Int, bytes: Int)
 
-    /// Maximum bytes read in one step: they must fit into one frame between nodes.
+    /// The maximum number of bytes that one command can load. They must fit into one frame between
+    /// nodes.
     static let mostAtOnce = 15 << 20
 
     private static let tab = CollectionText.tab
     private static let lineFeed = CollectionText.lineFeed
 
-    /// Nil for a text that is none.
+    /// Parses a root record. Returns nil if it is malformed.
     package init?(_ text: [UInt8]) {
         guard let end = text.firstIndex(of: Self.lineFeed), end < 100,
             let sizes = Self.fields(of: text[...end])?.map({ Int64(decimal: $0) ?? -1 }),
@@ -45,7 +47,7 @@ package struct LongList: Sendable {
         inPieces = (Int(sizes[2]), Int(sizes[3]))
     }
 
-    /// Nil for a value that is none.
+    /// Returns nil if the value is not a valid chunked list.
     package init?(of value: StoredValue) {
         guard value.contentType == .longList else { return nil }
         self.init(value.bytes)
@@ -55,7 +57,7 @@ package struct LongList: Sendable {
         (head, tail, index, inPieces) = (text, [], [], (0, 0))
     }
 
-    /// What stands between tabs in a line that begins with one.
+    /// Splits a line that begins with a tab into its tab-separated fields.
     private static func fields(of line: ArraySlice<UInt8>) -> [[UInt8]]? {
         guard line.first == tab, line.last == lineFeed else { return nil }
         return line.dropFirst().dropLast().split(separator: tab, omittingEmptySubsequences: false)
@@ -82,7 +84,7 @@ package struct LongList: Sendable {
 
     var hasPieces: Bool { !index.isEmpty }
 
-    /// In their order.
+    /// The chunks in list order.
     var pieces: [Piece] {
         index.split(separator: Self.lineFeed).compactMap { Self.piece($0) }
     }
@@ -94,17 +96,17 @@ package struct LongList: Sendable {
             name: Array(fields[0]), elements: number(fields[1]), bytes: number(fields[2]))
     }
 
-    /// There may be thousands of them.
+    /// Parses decimal digits without validation, for speed: an index can have thousands of numbers.
     private static func number(_ digits: ArraySlice<UInt8>) -> Int {
         digits.reduce(0) { $0 &* 10 &+ Int($1 &- UInt8(ascii: "0")) }
     }
 
-    /// The piece next to one of the ends.
+    /// Returns the chunk next to the head or the tail.
     func piece(atHead: Bool) -> Piece? {
         Self.piece(index[line(atHead: atHead)].dropLast())
     }
 
-    /// Where the first or the last line is, with its line feed.
+    /// Returns the byte range of the first or last index line, including its line feed.
     private func line(atHead: Bool) -> Range<Int> {
         atHead
             ? 0..<(index.firstIndex(of: Self.lineFeed) ?? -1) + 1
@@ -113,13 +115,14 @@ package struct LongList: Sendable {
 
     var names: [[UInt8]] { pieces.map(\.name) }
 
-    /// The names of the pieces in the record of any long collection: the second words of the lines
-    /// that begin with a tab, behind the first line.
+    /// Returns the chunk names in the root record of a chunked collection of any type. A name is
+    /// the first field of each line that begins with a tab, except the first line.
     package static func names(in text: [UInt8]) -> [[UInt8]] {
         text.first == tab ? names(of: text, from: 0, to: text.count) : []
     }
 
-    /// Names of the pieces on lines that begin in `start..<end`. A record's first line names none.
+    /// Returns the chunk names on the lines that begin in `start..<end`, skipping the record's
+    /// header line.
     private static func names(of text: [UInt8], from start: Int, to end: Int) -> [[UInt8]] {
         var names: [[UInt8]] = []
         var start = start > 0 ? start : (text.firstIndex(of: lineFeed) ?? text.count) + 1
@@ -131,9 +134,9 @@ package struct LongList: Sendable {
         return names
     }
 
-    /// The names of pieces that one record has and the next one has not.
+    /// Returns the chunk names that occur in the `old` root record but not in the `new` one.
     package static func names(in old: [UInt8], missingFrom new: [UInt8]) -> [[UInt8]] {
-        // Nearly all lines are the same, and stand before or behind those that are not.
+        // Skip the common prefix and suffix, which cover almost all lines.
         let (first, last) = unsafe (old.span.bytes, new.span.bytes)
         let most = min(first.byteCount, last.byteCount)
         var (start, end) = (0, 0)
@@ -148,31 +151,33 @@ package struct LongList: Sendable {
         return names(of: old, from: start, to: old.count - end).filter { !left.contains($0) }
     }
 
-    /// All elements as one text.
+    /// Returns all elements as the text of an unchunked list.
     func text(with pieces: [[UInt8]: [UInt8]]) -> [UInt8] {
         names.reduce(head) { $0 + (pieces[$1] ?? []) } + tail
     }
 
-    // MARK: Pieces
+    // MARK: Chunks
 
-    /// The key of a piece has this behind the key of its list, and then its name.
+    /// The byte between the collection's key and the chunk's name in a chunk key.
     private static let mark = UInt8(ascii: "#")
 
     package static func key(of piece: [UInt8], in list: Key) -> Key {
         Key(list.bytes + [mark] + piece)
     }
 
-    /// The list that a piece belongs to, and its name there; nil for a key that is no piece's.
+    /// Splits a chunk key into the collection's key and the chunk's name. Returns nil if the key
+    /// has no separator.
     package static func list(of piece: Key) -> (list: Key, name: [UInt8])? {
         guard let place = piece.bytes.lastIndex(of: mark), place > 0 else { return nil }
         return (Key(Array(piece.bytes[..<place])), Array(piece.bytes[(place + 1)...]))
     }
 
-    /// In bytes. Where one name fits behind a key, all do.
+    /// The maximum length of a chunk name, in bytes. Checking against it ensures that either all
+    /// names fit after a key or none does.
     private static let longestName = 32
 
-    /// A name that no other piece has, and under which the owners of the list have it as well. Nil
-    /// when the key would be too long.
+    /// Returns a unique chunk name whose key is in the same partition as the collection, so that
+    /// both have the same owners. Returns nil if the key would be too long.
     static func name(_ number: Int, _ version: Version, _ list: Key) -> [UInt8]? {
         let partition = Partition(of: list)
         let stamp = Mix.fold(version.clock.rawValue, version.origin)
@@ -180,7 +185,8 @@ package struct LongList: Sendable {
         var name = Array(base.utf8) + Array(repeating: UInt8(ascii: "0"), count: 4)
         guard list.bytes.count + 1 + longestName <= Key.longest else { return nil }
         var key = list.bytes + [mark] + name
-        // One of a thousand names lies in the partition, so they are tried where they are.
+        // About one name in a thousand hashes to the partition, so candidates are generated in
+        // place without allocating.
         for salt in 0..<1 << 16 {
             var rest = salt
             for place in 1...4 {
@@ -196,7 +202,7 @@ package struct LongList: Sendable {
         return nil
     }
 
-    /// Takes the piece at one end into the record.
+    /// Moves the chunk next to the head or the tail into the root record.
     mutating func takeIn(atHead: Bool, _ text: [UInt8]) {
         guard let piece = piece(atHead: atHead) else { return }
         inPieces.elements -= piece.elements
@@ -205,9 +211,9 @@ package struct LongList: Sendable {
         if atHead { head += text } else { tail.insert(contentsOf: text, at: 0) }
     }
 
-    /// Drops elements at one of the ends, as far as they are in the record.
+    /// Drops up to `count` elements from the head or the tail in the root record.
     ///
-    /// - Returns: how many are still to go.
+    /// - Returns: The number of elements that remain to be dropped.
     mutating func dropEnd(_ count: Int, atHead: Bool) -> Int {
         let here = CollectionText.count(atHead ? head : tail)
         if atHead {
@@ -218,8 +224,8 @@ package struct LongList: Sendable {
         return max(0, count - here)
     }
 
-    /// Drops elements at one end, first from the record and then as whole pieces. Returns how many
-    /// are still to be dropped from the next piece.
+    /// Drops elements at one end, first from the root record and then as entire chunks. Returns the
+    /// number that remain to be dropped from the next chunk.
     mutating func dropPieces(_ count: Int, atHead: Bool) -> Int {
         var left = count
         while left > 0 {
@@ -231,7 +237,7 @@ package struct LongList: Sendable {
         return left
     }
 
-    /// Continues dropping elements into the opposite end, once no pieces lie between head and tail.
+    /// Continues dropping elements into the opposite end, once no chunks lie between head and tail.
     mutating func dropRest(_ count: Int, atHead: Bool) {
         if atHead {
             tail.removeSubrange(..<CollectionText.end(ofFirst: count, in: tail))
@@ -252,27 +258,28 @@ package struct LongList: Sendable {
         index.insert(contentsOf: lines, at: atHead ? 0 : index.count)
     }
 
-    // MARK: Folding
+    // MARK: Chunking
 
-    /// What a collection is to be stored as: its own record and new pieces, which must be there
-    /// first.
+    /// The records to write for a chunked collection: the root record and the new chunks. The
+    /// chunks must be stored first.
     package struct Folded {
         package let value: StoredValue
         package let pieces: [NewPiece]
     }
 
+    /// A chunk that has not been stored yet, with its key.
     package struct NewPiece {
         package let key: Key
         package let text: [UInt8]
         package let contentType: ContentType
     }
 
-    /// Moves elements of a long collection to pieces, those of a list where there are too many at
-    /// one of the ends. Nil when the value can stay as it is.
+    /// Moves elements of a large collection of any type into chunks; for a chunked list, those of
+    /// an oversized head or tail. Returns nil if the value can be stored unchanged.
     ///
     /// - Parameters:
-    ///   - version: of the record: names of pieces rest on it.
-    ///   - size: of a piece, in bytes.
+    ///   - version: The version of the root record, from which chunk names are derived.
+    ///   - size: The chunk size, in bytes.
     package static func folded(
         _ value: StoredValue, of key: Key, under version: Version, size: Int
     ) -> Folded? {
@@ -315,17 +322,18 @@ package struct LongList: Sendable {
             value: StoredValue(list.text, .longList, expiry: value.expiry), pieces: new.all)
     }
 
-    /// Pieces that are made for a collection.
+    /// Names and collects the new chunks for one write of a collection.
     struct NewPieces {
         private let key: Key
         private let version: Version
         private(set) var all: [NewPiece] = []
-        /// The key of the collection is too long to have something behind it.
+        /// Whether a chunk could not be named because the collection's key is too long for a
+        /// suffix.
         private(set) var hasFailed = false
 
         init(of key: Key, _ version: Version) { (self.key, self.version) = (key, version) }
 
-        /// - Returns: the name of the piece.
+        /// Adds a chunk and returns its name, or nil if it cannot be named.
         mutating func add(_ text: [UInt8], _ type: ContentType) -> [UInt8]? {
             guard let name = LongList.name(all.count, version, key) else {
                 hasFailed = true
@@ -336,7 +344,8 @@ package struct LongList: Sendable {
             return name
         }
 
-        /// Makes pieces of the lines of a list.
+        /// Splits the lines of a list into chunks of at most `size` bytes. A longer line gets its
+        /// own chunk.
         mutating func cut(_ text: ArraySlice<UInt8>, to size: Int) -> [Piece] {
             var rest = text
             var cut: [Piece] = []
@@ -353,21 +362,22 @@ package struct LongList: Sendable {
 }
 
 extension CollectionText {
-    /// Where the lines end that have so many bytes or a little more.
+    /// Returns the end of the shortest run of leading lines that has at least `bytes` bytes.
     fileprivate static func end(ofLeast bytes: Int, in text: [UInt8]) -> Int {
         var end = min(bytes, text.count)
         while end < text.count, end > 0, text[end - 1] != lineFeed { end += 1 }
         return end
     }
 
-    /// Where the last lines begin that have so many bytes or a little more.
+    /// Returns the start of the shortest run of trailing lines that has at least `bytes` bytes.
     static func start(ofLeast bytes: Int, in text: [UInt8]) -> Int {
         var start = max(0, text.count - bytes)
         while start > 0, text[start - 1] != lineFeed { start -= 1 }
         return start
     }
 
-    /// Bytes of the lines that have so many or fewer, but of one line at least.
+    /// Returns the length of the leading lines that fit into `bytes` bytes, or of the first line if
+    /// it is longer.
     fileprivate static func end(ofMost bytes: Int, in text: ArraySlice<UInt8>) -> Int {
         guard text.count > bytes else { return text.count }
         var end = text.startIndex + bytes

@@ -1,46 +1,46 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations on lists.
+    /// The single-key list commands.
     static let lists: [OperationCommand] = [
-        .writes("lpush", -3, "list", "Adds elements at the head.") {
+        .writes("lpush", -3, "list", "Prepends elements to a list.") {
             (value, words, _) throws(OperationError) in try push(&value, words, atHead: true)
         },
-        .writes("rpush", -3, "list", "Adds elements at the end.") {
+        .writes("rpush", -3, "list", "Appends elements to a list.") {
             (value, words, _) throws(OperationError) in try push(&value, words, atHead: false)
         },
-        .writes("lpushx", -3, "list", "Adds elements at the head of a list that exists.") {
+        .writes("lpushx", -3, "list", "Prepends elements to a list only if the list exists.") {
             (value, words, _) throws(OperationError) in
             value == nil ? .count(0) : try push(&value, words, atHead: true)
         },
-        .writes("rpushx", -3, "list", "Adds elements at the end of a list that exists.") {
+        .writes("rpushx", -3, "list", "Appends elements to a list only if the list exists.") {
             (value, words, _) throws(OperationError) in
             value == nil ? .count(0) : try push(&value, words, atHead: false)
         },
-        .writes("lpop", -2, "list", "Takes elements from the head.") {
+        .writes("lpop", -2, "list", "Removes and returns the first elements of a list.") {
             (value, words, _) throws(OperationError) in try pop(&value, words, atHead: true)
         },
-        .writes("rpop", -2, "list", "Takes elements from the end.") {
+        .writes("rpop", -2, "list", "Removes and returns the last elements of a list.") {
             (value, words, _) throws(OperationError) in try pop(&value, words, atHead: false)
         },
-        .reads("llen", 2, "list", "How many elements there are.") {
+        .reads("llen", 2, "list", "Returns the length of a list.") {
             (value, _, _) throws(OperationError) in .count(try elements(value, .list).count)
         },
-        .reads("lrange", 4, "list", "Elements from one place to another.") {
+        .reads("lrange", 4, "list", "Returns the elements of a list in a range of indexes.") {
             (value, words, _) throws(OperationError) in
             let elements = try elements(value, .list)
             let places = places(
                 try words.integer(1), try words.integer(2), of: elements.count)
             return .array(elements[places].map { .bytes($0.name) })
         },
-        .reads("lindex", 3, "list", "The element at a place.") {
+        .reads("lindex", 3, "list", "Returns the list element at an index.") {
             (value, words, _) throws(OperationError) in
             let elements = try elements(value, .list)
             guard let place = place(try words.count(1), of: elements.count) else { return .null }
             return .bytes(elements[place].name)
         },
-        .reads("lpos", -3, "list", "Where an element stands: RANK, COUNT, MAXLEN.", position),
-        .writes("lset", 4, "list", "Replaces the element at a place.") {
+        .reads("lpos", -3, "list", "Returns the indexes of matching elements in a list.", position),
+        .writes("lset", 4, "list", "Replaces the list element at an index.") {
             (value, words, _) throws(OperationError) in
             var elements = try elements(value, .list)
             guard value != nil else { throw OperationError(text: "ERR no such key") }
@@ -51,7 +51,7 @@ extension Operation {
             store(elements, .list, in: &value)
             return .ok
         },
-        .writes("linsert", 5, "list", "Adds an element BEFORE or AFTER another one.") {
+        .writes("linsert", 5, "list", "Inserts an element before or after another element of a list.") {
             (value, words, _) throws(OperationError) in
             let side = try words.option(1)
             guard side == "BEFORE" || side == "AFTER" else { throw .syntax }
@@ -65,7 +65,7 @@ extension Operation {
             store(elements, .list, in: &value)
             return .count(elements.count)
         },
-        .writes("lrem", 4, "list", "Deletes elements that are equal to one.") {
+        .writes("lrem", 4, "list", "Removes occurrences of an element from a list.") {
             (value, words, _) throws(OperationError) in
             var elements = try elements(value, .list)
             let (count, name) = (try words.count(1), try words[2])
@@ -81,7 +81,7 @@ extension Operation {
             if elements.count < before { store(elements, .list, in: &value) }
             return .count(before - elements.count)
         },
-        .writes("ltrim", 4, "list", "Keeps the elements from one place to another.") {
+        .writes("ltrim", 4, "list", "Trims a list to a range of indexes.") {
             (value, words, _) throws(OperationError) in
             let elements = try elements(value, .list)
             let kept = places(try words.integer(1), try words.integer(2), of: elements.count)
@@ -90,13 +90,14 @@ extension Operation {
         },
     ]
 
-    /// A place that may count from the end; nil for one outside.
+    /// Resolves an index that counts from the end if negative. Returns nil if it is out of range.
     private static func place(_ index: Int, of count: Int) -> Int? {
         let place = index < 0 ? index + count : index
         return (0..<count).contains(place) ? place : nil
     }
 
-    /// RPUSH and LPUSH to a list that was read already. Nil when it must go the usual way.
+    /// The fast path for RPUSH and LPUSH on a list that is already parsed. Returns the new length,
+    /// or nil if the command needs the general path.
     func push(to value: inout StoredValue?, _ context: Context) -> Int? {
         guard words.count > 1, value != nil, let last = words[0].last,
             last == UInt8(ascii: "h"), ["rpush", "lpush"].contains(name)
@@ -138,7 +139,7 @@ extension Operation {
         return words.count > 1 ? .array(replies) : replies.first ?? .null
     }
 
-    /// `lpos ELEMENT [RANK NUMBER] [COUNT NUMBER] [MAXLEN NUMBER]`.
+    /// Implements `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]`.
     private static let position: Function = { (value, words, _) throws(OperationError) in
         let name = try words[1]
         var (rank, count, longest): (Int, Int?, Int) = (1, nil, 0)

@@ -1,24 +1,25 @@
 import GrepvineDistCore
 
-/// Operations on lists in pieces (docs/decisions/0048); those on other collections in pieces are in
-/// `Operation+LongTables.swift`. What programs do to queues needs the ends
-/// alone, and at times the next piece.
+/// Commands on chunked lists (decision 0048). Queue commands need only the ends of the list and
+/// occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and sorted
+/// sets.
 extension Operation {
-    /// DUMP writes the elements, too.
+    /// The names of the list commands plus DUMP, which also reads the elements.
     private static let aboutElements = Set(lists.map(\.name) + ["dump"])
 
-    /// Nil for what has nothing to do with elements, and is done as to any value.
+    /// Applies the command to a chunked collection. Returns nil if the command needs no special
+    /// handling for chunks.
     ///
-    /// When it needs pieces that the value does not have, they stand in `StoredValue.wanted`,
-    /// nothing else has changed, and the reply means nothing.
+    /// If it needs chunks that are not loaded, they are listed in `StoredValue.missingChunks`,
+    /// nothing else changes, and the reply must be ignored.
     func apply(toPiecesOf value: inout StoredValue?, _ context: Context) -> OperationReply? {
         guard let stored = value, stored.contentType.hasPieces else { return nil }
         if stored.contentType.isLongTable { return apply(toTable: &value, context) }
-        // Those on streams know of pieces themselves.
+        // Stream commands handle chunks themselves.
         if stored.contentType == .longStream { return nil }
         guard Self.aboutElements.contains(name) else { return nil }
         guard var list = LongList(stored.bytes) else {
-            return .error("ERR the list is damaged: its record names no pieces")
+            return .error("ERR the list is corrupt: its chunk index is invalid")
         }
         switch (name, words.count) {
         case ("llen", 1): return .count(list.count)
@@ -28,7 +29,7 @@ extension Operation {
             let lines = CollectionText.encode(isAtHead ? new.reversed() : new)
             guard list.head.count + list.tail.count + lines.count <= context.longestValue else {
                 return .error(
-                    "ERR the elements are longer than max-value-size; nothing was written")
+                    "ERR the elements exceed the size limit (max-value-size); nothing was written")
             }
             if isAtHead {
                 list.head.insert(contentsOf: lines, at: 0)
@@ -86,7 +87,7 @@ extension Operation {
         return reply
     }
 
-    /// Drops what is not at these places. Only a piece of which some elements stay is read.
+    /// Drops the elements outside the range. A chunk is loaded only if the range ends inside it.
     private func trim(
         _ list: inout LongList, to places: Range<Int>, _ value: inout StoredValue?
     ) -> OperationReply {
@@ -105,7 +106,7 @@ extension Operation {
                 list.takeIn(atHead: atHead, text)
             }
             left = list.dropEnd(left, atHead: atHead)
-            // No piece is left, and the rest is at the other end.
+            // No chunks remain, so the rest is dropped from the opposite end.
             if left > 0 { list.dropRest(left, atHead: atHead) }
         }
         if list.hasPieces {
@@ -116,7 +117,7 @@ extension Operation {
         return .ok
     }
 
-    /// The elements at these places.
+    /// Returns the elements in a range of indexes, loading only the chunks that overlap it.
     private func range(
         _ places: Range<Int>, of list: LongList, _ value: inout StoredValue?, _ context: Context
     ) -> OperationReply {
@@ -156,7 +157,8 @@ extension Operation {
         return Operation(words).apply(to: &part, context)
     }
 
-    /// What else there is to do with lists is done to all elements at once.
+    /// Loads all chunks and runs the command on the reassembled list. This is the fallback for all
+    /// other commands.
     private func apply(
         toWhole list: LongList, in value: inout StoredValue?, _ context: Context
     ) -> OperationReply {
@@ -172,7 +174,7 @@ extension Operation {
 
     static func tooMany(_ bytes: Int) -> OperationReply {
         .error(
-            "ERR this needs \(bytes) bytes of the value at once, the limit is"
+            "ERR the command would load \(bytes) bytes of the value, the limit is"
                 + " \(LongList.mostAtOnce); nothing was written")
     }
 }

@@ -1,35 +1,36 @@
 import GrepvineDistCore
 
-/// Commands that move elements between lists, and blocking pops.
+/// The commands that move elements between lists, and the blocking pops.
 extension Workspace {
     static let listCommands: [ProgramCommand] = [
         ProgramCommand(
-            "rpoplpush", 3, (1, 2, 1), "list", "Moves the last element to the head of a list."
+            "rpoplpush", 3, (1, 2, 1), "list", "Moves the last element of a list to the head of another list."
         ) {
             (space, words) throws(OperationError) in
             try shift(&space, from: words[1], "rpop", to: words[2], "lpush")
         },
         ProgramCommand(
-            "lmove", 5, (1, 2, 1), "list", "Moves an element: LEFT or RIGHT, to LEFT or RIGHT."
+            "lmove", 5, (1, 2, 1), "list", "Pops an element from one end of a list and pushes it onto another list."
         ) { (space, words) throws(OperationError) in try shift(&space, words) },
         ProgramCommand(
-            "brpoplpush", 4, (1, 2, 1), "list", "The same as RPOPLPUSH, and waits for an element.",
+            "brpoplpush", 4, (1, 2, 1), "list", "Like RPOPLPUSH, but blocks until an element is available.",
             waits: .lastWord
         ) {
             (space, words) throws(OperationError) in
             try shift(&space, from: words[1], "rpop", to: words[2], "lpush")
         },
         ProgramCommand(
-            "blmove", 6, (1, 2, 1), "list", "The same as LMOVE, and waits for an element.",
+            "blmove", 6, (1, 2, 1), "list", "Like LMOVE, but blocks until an element is available.",
             waits: .lastWord
         ) { (space, words) throws(OperationError) in try shift(&space, words) },
-        first("blpop", "lpop", "list", "Takes the head of the first list that has one; waits."),
-        first("brpop", "rpop", "list", "Takes the end of the first list that has one; waits."),
-        first("bzpopmin", "zpopmin", "sortedset", "Takes the lowest member; waits for one."),
-        first("bzpopmax", "zpopmax", "sortedset", "Takes the highest member; waits for one."),
+        first("blpop", "lpop", "list", "Pops the first element of the first non-empty list, blocking until there is one."),
+        first("brpop", "rpop", "list", "Pops the last element of the first non-empty list, blocking until there is one."),
+        first("bzpopmin", "zpopmin", "sortedset", "Pops the member with the lowest score, blocking until there is one."),
+        first("bzpopmax", "zpopmax", "sortedset", "Pops the member with the highest score, blocking until there is one."),
     ]
 
-    /// What an operation takes from the first key that has something, behind the key's name.
+    /// Defines a blocking command that pops from the first non-empty key and replies with the key's
+    /// name and the popped element.
     private static func first(
         _ name: String, _ operation: String, _ group: String, _ summary: String
     ) -> ProgramCommand {
@@ -63,7 +64,7 @@ extension Workspace {
         _ space: inout Workspace, from source: [UInt8], _ pop: String, to target: [UInt8],
         _ push: String
     ) throws(OperationError) -> OperationReply {
-        // Both must be lists before one of them is changed.
+        // Check that both keys are lists before modifying either.
         guard let kind = try space.kind(of: source) else { return .null }
         let lists = [kind, try space.kind(of: target) ?? kind]
         guard lists.allSatisfy({ $0 == ContentType.list.kind }) else { throw .wrongType }

@@ -1,12 +1,12 @@
 import GrepvineDistCore
 
-/// What DUMP answers and RESTORE takes: values in the format of Redis's database files (RDB), so
-/// that they can be moved from Redis or Valkey and back. Whatever the bytes, reading them ends in a
-/// value or in nil, and takes no more memory than `longest`.
+/// Encodes and decodes the payloads of DUMP and RESTORE in Redis's RDB format, so that values can
+/// be moved to and from Redis or Valkey. Decoding accepts untrusted input: it returns a value or
+/// nil, and rejects any string or result larger than `maxSize`.
 ///
-/// Facts about the format are from the files that Redis and Valkey write.
+/// The format was derived from the files that Redis and Valkey write.
 struct RedisDump {
-    /// Numbers of the types as files name them. Plain ones are written, all are read.
+    /// The RDB type codes. All of them can be decoded; only the plain encodings are written.
     private enum Kind: UInt8 {
         case string = 0
         case list = 1
@@ -25,7 +25,8 @@ struct RedisDump {
         case hashWithExpiries = 22
     }
 
-    /// The one that has all of the plain types; every later one reads them, too.
+    /// The RDB version that is written. It has all the plain encodings, and every later version
+    /// reads them.
     private static let version: UInt16 = 9
 
     private var reader: ByteReader
@@ -36,7 +37,7 @@ struct RedisDump {
         self.longest = longest
     }
 
-    /// Nil for a stream.
+    /// Returns the DUMP payload for a value, or nil for a stream.
     static func encoded(_ value: StoredValue) -> [UInt8]? {
         var bytes = ByteWriter(capacity: value.bytes.count + 32)
         let elements = value.contentType.isCollection ? CollectionText.decode(value.bytes) : []
@@ -84,7 +85,8 @@ struct RedisDump {
         bytes.write(raw: text)
     }
 
-    /// Nil for what is damaged, unknown, or too long.
+    /// Decodes a DUMP payload. Returns nil if it is corrupt, of an unsupported type, or larger than
+    /// `maxSize`.
     static func decode(_ bytes: [UInt8], longest: Int) -> StoredValue? {
         guard bytes.count > 10 else { return nil }
         var trailer = ByteReader(bytes.suffix(8))
@@ -182,7 +184,8 @@ struct RedisDump {
             type)
     }
 
-    /// Nodes of a list, each with one long element or with several short ones.
+    /// Decodes a quicklist, whose nodes each hold one large element or a ziplist or listpack of
+    /// small ones.
     private mutating func quicklist(_ kind: Kind) -> StoredValue? {
         guard let count = length() else { return nil }
         var elements: [Element] = []
@@ -217,7 +220,7 @@ struct RedisDump {
 
     private enum Head {
         case count(Int)
-        /// Another way to write a text, by its number.
+        /// A special string encoding: 0 to 2 for integers, 3 for LZF compression.
         case special(UInt8)
     }
 
@@ -252,7 +255,7 @@ struct RedisDump {
 }
 
 extension ByteReader {
-    /// A signed little-endian number in so many bytes, as text.
+    /// Reads a signed little-endian integer of `count` bytes and returns it as decimal text.
     fileprivate mutating func integer(bytes count: Int) -> [UInt8]? {
         guard let bytes = read(count: count) else { return nil }
         let bits = bytes.reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
@@ -261,7 +264,8 @@ extension ByteReader {
     }
 }
 
-/// Short collections in one piece, each entry with its length behind it.
+/// Decodes a listpack, Redis's compact encoding for small collections, in which each entry ends
+/// with its own length.
 private enum Listpack {
     static func elements(_ bytes: [UInt8]) -> [[UInt8]]? {
         var reader = ByteReader(bytes)
@@ -299,8 +303,8 @@ private enum Listpack {
     }
 }
 
-/// The compact list encoding of older Redis versions: each entry begins with the length of the
-/// previous one.
+/// Decodes a ziplist, the compact encoding of older Redis versions, in which each entry begins with
+/// the length of the previous one.
 private enum Ziplist {
     static func elements(_ bytes: [UInt8]) -> [[UInt8]]? {
         var reader = ByteReader(bytes)
@@ -339,7 +343,7 @@ private enum Ziplist {
     }
 }
 
-/// The compression of long texts.
+/// Decompresses LZF, which RDB uses for long strings.
 private enum LZF {
     static func decompress(_ bytes: ArraySlice<UInt8>, to count: Int) -> [UInt8]? {
         var reader = ByteReader(bytes)
@@ -365,7 +369,7 @@ private enum LZF {
     }
 }
 
-/// CRC-64 with the polynomial of Jones, reflected, as Redis has it.
+/// The reflected CRC-64 with the Jones polynomial, as used by Redis.
 enum CRC64 {
     private static let table: [UInt64] = (0..<256).map { byte in
         (0..<8).reduce(UInt64(byte)) { crc, _ in
@@ -381,7 +385,7 @@ enum CRC64 {
 
 extension Operation {
     static let dumps: [OperationCommand] = [
-        .reads("dump", 2, "generic", "A value in the format of Redis's files.") {
+        .reads("dump", 2, "generic", "Returns the value of a key serialised in RDB format.") {
             (value, _, _) throws(OperationError) in
             guard let value else { return .null }
             guard let dump = RedisDump.encoded(value) else {
@@ -390,7 +394,7 @@ extension Operation {
             return .bytes(dump)
         },
         .writes(
-            "restore", -4, "generic", "Sets what DUMP answered: REPLACE, ABSTTL."
+            "restore", -4, "generic", "Creates a key from a value serialised by DUMP."
         ) {
             (value, words, context) throws(OperationError) in
             let lifetime = try words.integer(1)
@@ -403,7 +407,7 @@ extension Operation {
                 switch try words.option(index) {
                 case "REPLACE": isReplacing = true
                 case "ABSTTL": isTime = true
-                // When it was used last, and how often: nothing here goes by that.
+                // These eviction hints are validated and ignored.
                 case "IDLETIME", "FREQ":
                     index += 1
                     guard try words.integer(index) >= 0 else { throw .syntax }
@@ -417,8 +421,8 @@ extension Operation {
             guard var restored = RedisDump.decode(try words[2], longest: context.longestValue)
             else {
                 throw OperationError(
-                    text: "ERR DUMP payload version or checksum are wrong, or it holds a type"
-                        + " that is not known here")
+                    text: "ERR DUMP payload version or checksum are wrong, or its type is"
+                        + " not supported")
             }
             if lifetime > 0 {
                 let time = isTime ? 0 : context.now.milliseconds

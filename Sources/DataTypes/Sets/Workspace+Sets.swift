@@ -1,10 +1,10 @@
 import GrepvineDistCore
 
-/// Commands on several sets.
+/// The multi-key set commands.
 extension Workspace {
     static let setCommands: [ProgramCommand] =
         [
-            ProgramCommand("smove", 4, (1, 2, 1), "set", "Moves a member to another set.") {
+            ProgramCommand("smove", 4, (1, 2, 1), "set", "Moves a member from one set to another.") {
                 (space, words) throws(OperationError) in
                 let member = try words[3]
                 guard try space.value(of: try words[1]) != nil else { return .integer(0) }
@@ -16,15 +16,15 @@ extension Workspace {
             }
         ]
         + [
-            ("sinter", "Members of all sets."), ("sunion", "Members of any of the sets."),
-            ("sdiff", "Members of the first set and of no other."),
+            ("sinter", "Computes the intersection of sets."), ("sunion", "Computes the union of sets."),
+            ("sdiff", "Computes the difference between the first set and the others."),
         ].flatMap { name, summary in
             [
                 ProgramCommand(name, -2, (1, -1, 1), "set", summary, write: false) {
                     (space, words) throws(OperationError) in
                     .set(try combine(&space, name, words.rest(1)).map { .bytes($0) })
                 },
-                ProgramCommand(name + "store", -3, (1, -1, 1), "set", summary + " They are kept.") {
+                ProgramCommand(name + "store", -3, (1, -1, 1), "set", summary + " Stores the result in a key.") {
                     (space, words) throws(OperationError) in
                     let members = try combine(&space, name, words.rest(2))
                     var value: StoredValue?
@@ -35,7 +35,8 @@ extension Workspace {
             ]
         }
 
-    /// Members in the order of the first set that has them.
+    /// Returns the intersection, difference or union of sets, with the members in order of first
+    /// occurrence.
     private static func combine(
         _ space: inout Workspace, _ name: String, _ keys: ArraySlice<[UInt8]>
     ) throws(OperationError) -> [[UInt8]] {

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// Operations on sorted sets in pieces (docs/decisions/0049).
+/// Commands on chunked sorted sets (decision 0049).
 extension Operation {
-    /// Nil for what needs all members.
+    /// Applies the command to the chunks that it accesses. Returns nil if it needs all members.
     func apply(
         toSortedSet table: inout LongTable, _ texts: inout PieceTexts, _ context: Context
     ) -> OperationReply? {
@@ -45,7 +45,8 @@ extension Operation {
         }
     }
 
-    /// Does it to these members, as if there were no others.
+    /// Runs the command on a sorted set that holds only the given members, and writes the result
+    /// back.
     private func apply(
         toMembers names: [[UInt8]], of table: inout LongTable, _ texts: inout PieceTexts,
         _ context: Context
@@ -94,9 +95,10 @@ extension Operation {
         }
     }
 
-    /// Does it to the members at these places, as if there were no others.
+    /// Runs the command on a sorted set that holds only the members with the given ranks, and
+    /// writes the result back.
     ///
-    /// - Parameter words: what it is for those.
+    /// - Parameter arguments: A replacement command, adjusted to those members.
     private func apply(
         toPlaces places: Range<Int>, of table: inout LongTable, _ texts: inout PieceTexts,
         _ context: Context, as words: [[UInt8]]? = nil
@@ -120,7 +122,7 @@ extension Operation {
         return reply
     }
 
-    /// Does it to the pieces that may have members with such scores.
+    /// Runs the command on the chunks that overlap its score range.
     private func apply(
         toScoresOf table: inout LongTable, isReversed: Bool, _ texts: inout PieceTexts,
         _ context: Context
@@ -134,7 +136,7 @@ extension Operation {
         let end = (start..<all.count).first { row.first($0).score > last.value } ?? all.count
         var pieces = start..<max(start + 1, end)
         if name == "zcount" {
-            // Pieces that have nothing else need not be read.
+            // Chunks entirely inside the range are counted from the index without being loaded.
             let whole = pieces.filter { index in
                 index > 0 && index + 1 < all.count && first.admits(row.first(index).score, <)
                     && last.admits(row.first(index + 1).score, >)
@@ -147,7 +149,7 @@ extension Operation {
             return .integer(whole.reduce(number) { $0 + Int64(all[$1].elements) })
         }
         if let most = mostWithLimit {
-            // The first piece may have none of them.
+            // The first chunk is not counted, because it may have no member in the range.
             var found = 0
             let order = isReversed ? Array(pieces.reversed()) : Array(pieces)
             let needed = order.prefix { index in
@@ -165,7 +167,8 @@ extension Operation {
         return apply(toLines: Array(text.joined()), of: &table, &texts, context, as: words)
     }
 
-    /// So many members LIMIT lets through and passes over at most; nil for all.
+    /// The sum of LIMIT's offset and count, which bounds the members to read. Nil if there is no
+    /// limit.
     private var mostWithLimit: Int? {
         let place = words.firstIndex { String(decoding: $0, as: UTF8.self).uppercased() == "LIMIT" }
         guard let place, place + 2 < words.count, let offset = Int64(decimal: words[place + 1]),
@@ -177,7 +180,7 @@ extension Operation {
 }
 
 extension RangeEnd<Double> {
-    /// Whether a score lies on the right side of this end.
+    /// Returns whether a score is on the inner side of this bound.
     fileprivate func admits(_ score: Double, _ isInside: (Double, Double) -> Bool) -> Bool {
         isInside(value, score) || isIncluded && value == score
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// What programs do most to long sorted sets: leaderboards, and queues of what is due. Their lines
-/// are in order, so a score is found by halving.
+/// The fast path for common commands on large unchunked sorted sets, such as leaderboards and delay
+/// queues. The lines are sorted, so a score is found by binary search.
 extension Operation {
     func applyToSortedSet(
         _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
@@ -56,7 +56,7 @@ extension Operation {
             as: [words[0]] + Self.everything + words.dropFirst(3))
     }
 
-    /// The lines whose scores lie between those that two words say.
+    /// Returns the byte range of the members whose scores lie between the min and max arguments.
     private func scored(in text: [UInt8], isReversed: Bool) -> Range<Int>? {
         guard let first = Self.scoreEnd(words[isReversed ? 2 : 1]),
             let last = Self.scoreEnd(words[isReversed ? 1 : 2])
@@ -72,7 +72,7 @@ extension Operation {
         return start..<end
     }
 
-    /// The part of `lines` that LIMIT may let through.
+    /// Narrows `lines` to the members that LIMIT can skip or return.
     private func limited(
         _ lines: Range<Int>, of text: [UInt8], isReversed: Bool
     ) -> Range<Int> {
@@ -88,7 +88,7 @@ extension Operation {
             : lines.lowerBound..<lines.lowerBound + CollectionText.end(ofFirst: most, in: part)
     }
 
-    /// ZADD and ZINCRBY of some members.
+    /// Applies ZADD or ZINCRBY with at most 16 members directly to the text.
     private func changeLines(
         in value: inout StoredValue?, _ text: [UInt8], _ context: Context
     ) -> OperationReply? {
@@ -97,7 +97,7 @@ extension Operation {
         guard text.count + added <= context.longestValue else { return nil }
         var tally = ScoreChange.Tally()
         for pair in change.pairs {
-            // Only a single pair can fail, and then nothing has happened.
+            // Only an increment can fail. It has a single pair, so nothing has been modified yet.
             guard let lines = value?.lines,
                 let old = old(of: pair.member, in: lines),
                 let new = try? change.score(of: pair, after: old.score, &tally)

@@ -1,11 +1,11 @@
 import GrepvineDistCore
 
-/// A member of a sorted set.
+/// A member of a sorted set with its score.
 struct Scored: Hashable, Sendable {
     let member: [UInt8]
     var score: Double
 
-    /// A line of the set's text.
+    /// The member as an element of the stored text.
     var element: Element { Element(member, Array(score.shortest.utf8)) }
 
     init(member: [UInt8], score: Double) {
@@ -17,122 +17,122 @@ struct Scored: Hashable, Sendable {
         self.init(member: element.name, score: Operation.number(element.value ?? []) ?? 0)
     }
 
-    /// By score, then by the bytes of the member.
+    /// Orders by score, then lexicographically by member.
     static func < (left: Self, right: Self) -> Bool {
         left.score != right.score
             ? left.score < right.score : left.member.lexicographicallyPrecedes(right.member)
     }
 }
 
-/// An end of a range of scores or members.
+/// The inclusive or exclusive bound of a range.
 struct RangeEnd<Value> {
     let value: Value
     let isIncluded: Bool
 }
 
 extension Operation {
-    /// Operations on sorted sets, which are kept in their order.
+    /// The single-key sorted set commands. Members are stored in score order.
     static let sortedSets: [OperationCommand] = sortedSetWrites + sortedSetReads
 
     private static let sortedSetWrites: [OperationCommand] = [
         .writes(
-            "zadd", -4, "sortedset", "Adds members with scores: NX, XX, GT, LT, CH, INCR."
+            "zadd", -4, "sortedset", "Adds members to a sorted set, or updates their scores."
         ) {
             (value, words, _) throws(OperationError) in
             try changeScores(&value, words)
         },
-        .writes("zincrby", 4, "sortedset", "Adds a number to the score of a member.") {
+        .writes("zincrby", 4, "sortedset", "Increments the score of a sorted set member.") {
             (value, words, _) throws(OperationError) in
             try changeScores(&value, words)
         },
-        .writes("zrem", -3, "sortedset", "Deletes members.") {
+        .writes("zrem", -3, "sortedset", "Removes members from a sorted set.") {
             (value, words, _) throws(OperationError) in
             let names = Set(words.rest(1))
             return try remove(from: &value) { _, member in names.contains(member.member) }
         },
-        .writes("zremrangebyscore", 4, "sortedset", "Deletes the members with such scores.") {
+        .writes("zremrangebyscore", 4, "sortedset", "Removes the members of a sorted set in a range of scores.") {
             (value, words, _) throws(OperationError) in
             let range = try scores(words[1], words[2])
             return try remove(from: &value) { _, member in range(member) }
         },
-        .writes("zremrangebyrank", 4, "sortedset", "Deletes members from place to place.") {
+        .writes("zremrangebyrank", 4, "sortedset", "Removes the members of a sorted set in a range of ranks.") {
             (value, words, _) throws(OperationError) in
             let count = try members(value).count
             let places = places(try words.integer(1), try words.integer(2), of: count)
             return try remove(from: &value) { place, _ in places.contains(place) }
         },
-        .writes("zremrangebylex", 4, "sortedset", "Deletes members between two texts.") {
+        .writes("zremrangebylex", 4, "sortedset", "Removes the members of a sorted set in a lexicographical range.") {
             (value, words, _) throws(OperationError) in
             let range = try texts(words[1], words[2])
             return try remove(from: &value) { _, member in range(member) }
         },
-        .writes("zpopmin", -2, "sortedset", "Takes the members with the lowest scores.") {
+        .writes("zpopmin", -2, "sortedset", "Removes and returns the members with the lowest scores.") {
             (value, words, _) throws(OperationError) in
             try pop(&value, words, highest: false)
         },
-        .writes("zpopmax", -2, "sortedset", "Takes the members with the highest scores.") {
+        .writes("zpopmax", -2, "sortedset", "Removes and returns the members with the highest scores.") {
             (value, words, _) throws(OperationError) in
             try pop(&value, words, highest: true)
         },
     ]
 
     private static let sortedSetReads: [OperationCommand] = [
-        .reads("zscore", 3, "sortedset", "The score of a member.") {
+        .reads("zscore", 3, "sortedset", "Returns the score of a sorted set member.") {
             (value, words, _) throws(OperationError) in
             let name = try words[1]
             return try members(value).first { $0.member == name }.map { .double($0.score) }
                 ?? .null
         },
-        .reads("zmscore", -3, "sortedset", "The scores of members.") {
+        .reads("zmscore", -3, "sortedset", "Returns the scores of several sorted set members.") {
             (value, words, _) throws(OperationError) in
             let scores = Dictionary(
                 uniqueKeysWithValues: try members(value).map { ($0.member, $0.score) })
             return .array(words.rest(1).map { scores[$0].map { .double($0) } ?? .null })
         },
-        .reads("zcard", 2, "sortedset", "How many members there are.") {
+        .reads("zcard", 2, "sortedset", "Returns the number of members in a sorted set.") {
             (value, _, _) throws(OperationError) in .count(try members(value).count)
         },
-        .reads("zcount", 4, "sortedset", "How many members have such scores.") {
+        .reads("zcount", 4, "sortedset", "Counts the members of a sorted set in a range of scores.") {
             (value, words, _) throws(OperationError) in
             .count(try members(value).count(where: try scores(words[1], words[2])))
         },
-        .reads("zlexcount", 4, "sortedset", "How many members lie between two texts.") {
+        .reads("zlexcount", 4, "sortedset", "Counts the members of a sorted set in a lexicographical range.") {
             (value, words, _) throws(OperationError) in
             .count(try members(value).count(where: try texts(words[1], words[2])))
         },
-        .reads("zrank", -3, "sortedset", "The place of a member from the lowest score.") {
+        .reads("zrank", -3, "sortedset", "Returns the rank of a member, counting from the lowest score.") {
             (value, words, _) throws(OperationError) in try rank(value, words, reversed: false)
         },
-        .reads("zrevrank", -3, "sortedset", "The place of a member from the highest score.") {
+        .reads("zrevrank", -3, "sortedset", "Returns the rank of a member, counting from the highest score.") {
             (value, words, _) throws(OperationError) in try rank(value, words, reversed: true)
         },
         .reads(
-            "zrange", -4, "sortedset", "Members: BYSCORE, BYLEX, REV, LIMIT, WITHSCORES."
+            "zrange", -4, "sortedset", "Returns a range of sorted set members by rank, score or lexicographical order."
         ) {
             (value, words, _) throws(OperationError) in try range(value, words)
         },
-        .reads("zrevrange", -4, "sortedset", "Members from the highest score.") {
+        .reads("zrevrange", -4, "sortedset", "Returns the members in a range of ranks, highest score first.") {
             (value, words, _) throws(OperationError) in try range(value, words, "REV")
         },
-        .reads("zrangebyscore", -4, "sortedset", "Members with such scores.") {
+        .reads("zrangebyscore", -4, "sortedset", "Returns the members in a range of scores, lowest score first.") {
             (value, words, _) throws(OperationError) in try range(value, words, "BYSCORE")
         },
-        .reads("zrevrangebyscore", -4, "sortedset", "The same from the highest score.") {
+        .reads("zrevrangebyscore", -4, "sortedset", "Returns the members in a range of scores, highest score first.") {
             (value, words, _) throws(OperationError) in try range(value, words, "BYSCORE", "REV")
         },
-        .reads("zrangebylex", -4, "sortedset", "Members between two texts.") {
+        .reads("zrangebylex", -4, "sortedset", "Returns the members in a lexicographical range.") {
             (value, words, _) throws(OperationError) in try range(value, words, "BYLEX")
         },
-        .reads("zrevrangebylex", -4, "sortedset", "The same from the last one.") {
+        .reads("zrevrangebylex", -4, "sortedset", "Returns the members in a lexicographical range, in reverse order.") {
             (value, words, _) throws(OperationError) in try range(value, words, "BYLEX", "REV")
         },
-        .reads("zrandmember", -2, "sortedset", "Members at random: WITHSCORES.") {
+        .reads("zrandmember", -2, "sortedset", "Returns random members of a sorted set.") {
             (value, words, context) throws(OperationError) in
             try random(try elements(value, .sortedSet), words, context) { element in
                 .double(number(element.value ?? []) ?? 0)
             }
         },
-        .reads("zscan", -3, "sortedset", "All members that match, with their scores.") {
+        .reads("zscan", -3, "sortedset", "Iterates over the members and scores of a sorted set.") {
             (value, words, _) throws(OperationError) in
             try scan(try elements(value, .sortedSet), words) {
                 [.bytes($0.name), .bytes($0.value ?? [])]
@@ -140,7 +140,7 @@ extension Operation {
         },
     ]
 
-    /// In their order.
+    /// Returns the members of a sorted set in score order.
     static func members(_ value: StoredValue?) throws(OperationError) -> [Scored] {
         if case .members(let members)? = value?.parts { return members }
         return try elements(value, .sortedSet).map { Scored($0) }
@@ -157,7 +157,8 @@ extension Operation {
             ? nil : StoredValue(.members(members), .sortedSet, expiry: value?.expiry)
     }
 
-    /// Gives a member another score, or its first one.
+    /// Inserts a member at the position for its new score, removing it from its old position if it
+    /// has one.
     private static func move(
         _ name: [UInt8], from old: Double?, to new: Double, in set: inout [Scored]
     ) {
@@ -175,7 +176,7 @@ extension Operation {
             if place < set.count, set[place].member == name {
                 set.remove(at: place)
             } else {
-                // Somebody else has written the text.
+                // The stored text was not written by these commands and is out of order.
                 set.removeAll { $0.member == name }
             }
         }
@@ -196,7 +197,7 @@ extension Operation {
         return number
     }
 
-    /// Parses one end of a score range, such as `5`, `(5` or `+inf`.
+    /// Parses one bound of a score range, such as `5`, `(5` or `+inf`.
     static func scoreEnd(_ text: [UInt8]) -> RangeEnd<Double>? {
         let isOpen = text.first == UInt8(ascii: "(")
         return number(isOpen ? Array(text.dropFirst()) : text).map {
@@ -204,7 +205,7 @@ extension Operation {
         }
     }
 
-    /// Whether a member has a score between two texts such as `5`, `(5` and `+inf`.
+    /// Returns a predicate for the score range between two bounds such as `5`, `(5` and `+inf`.
     private static func scores(
         _ first: [UInt8], _ last: [UInt8]
     ) throws(OperationError) -> (Scored) -> Bool {
@@ -221,7 +222,8 @@ extension Operation {
         }
     }
 
-    /// Whether a member lies between two texts such as `[a`, `(b`, `-` and `+`.
+    /// Returns a predicate for the lexicographical range between two bounds such as `[a`, `(b`, `-`
+    /// and `+`.
     private static func texts(
         _ first: [UInt8], _ last: [UInt8]
     ) throws(OperationError) -> (Scored) -> Bool {
@@ -244,8 +246,8 @@ extension Operation {
         }
     }
 
-    /// Changes scores in a short set, or many scores at once. `changeLines` handles a few members
-    /// of a long set.
+    /// The general path of ZADD and ZINCRBY. `updateScoresInPlace` is the fast path for a few
+    /// members.
     private static func changeScores(
         _ value: inout StoredValue?, _ words: Arguments
     ) throws(OperationError) -> OperationReply {
@@ -306,8 +308,9 @@ extension Operation {
         return withScore ? .array([rank, .double(set[place].score)]) : rank
     }
 
-    /// `zrange FIRST LAST [BYSCORE | BYLEX] [REV] [LIMIT OFFSET COUNT] [WITHSCORES]`; `implied` are
-    /// options that older commands have in their name.
+    /// Implements `ZRANGE key START STOP [BYSCORE | BYLEX] [REV] [LIMIT OFFSET COUNT]
+    /// [WITHSCORES]`. Older commands such as ZREVRANGE pass the options that their name implies in
+    /// `implied`.
     private static func range(
         _ value: StoredValue?, _ words: Arguments, _ implied: String...
     ) throws(OperationError) -> OperationReply {

@@ -1,17 +1,17 @@
 import GrepvineDistCore
 
-/// What ZADD and ZINCRBY do to the scores of members:
-/// `zadd [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER…` and `zincrby STEP MEMBER`.
+/// A parsed `ZADD key [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER…` or `ZINCRBY key INCREMENT
+/// MEMBER` command.
 struct ScoreChange {
     private var options: Set<String> = []
     private let isIncrement: Bool
     private(set) var pairs: [Scored] = []
 
-    /// What has come of it so far.
+    /// The running totals from which the reply is built.
     struct Tally {
         var added = 0
         var changed = 0
-        /// The last score that was given.
+        /// The score that was assigned last.
         var latest: Double?
     }
 
@@ -45,9 +45,9 @@ struct ScoreChange {
         }
     }
 
-    /// The score that a member gets; nil when it stays as it is.
+    /// Returns a member's new score, or nil if NX, XX, GT or LT prevents the update.
     ///
-    /// - Parameter old: nil for one that is no member yet.
+    /// - Parameter old: The current score, or nil if the member does not exist.
     func score(
         of pair: Scored, after old: Double?, _ tally: inout Tally
     ) throws(OperationError) -> (score: Double?, Void) {

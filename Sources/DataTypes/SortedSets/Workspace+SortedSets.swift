@@ -1,12 +1,13 @@
 import GrepvineDistCore
 
-/// Commands that put sets and sorted sets together, or take from the first that has something.
+/// The multi-key sorted set commands, along with SINTERCARD, LMPOP and BLMPOP, which share their
+/// implementations.
 extension Workspace {
     static let sortedSetCommands: [ProgramCommand] =
         [
-            ("zunion", "Members of any of the sorted sets: WEIGHTS, AGGREGATE, WITHSCORES."),
-            ("zinter", "Members of all of them: WEIGHTS, AGGREGATE, WITHSCORES."),
-            ("zdiff", "Members of the first one and of no other: WITHSCORES."),
+            ("zunion", "Computes the union of sorted sets."),
+            ("zinter", "Computes the intersection of sorted sets."),
+            ("zdiff", "Computes the difference between the first sorted set and the others."),
         ].flatMap { name, summary in
             [
                 ProgramCommand(
@@ -20,7 +21,7 @@ extension Workspace {
                         : .array(members.map { .bytes($0.member) })
                 },
                 ProgramCommand(
-                    name + "store", -4, (1, 1, 1), "sortedset", summary + " They are kept.",
+                    name + "store", -4, (1, 1, 1), "sortedset", summary + " Stores the result in a key.",
                     further: .counted(2)
                 ) {
                     (space, words) throws(OperationError) in
@@ -36,7 +37,7 @@ extension Workspace {
         } + [
             cardinality("zintercard", "sortedset"), cardinality("sintercard", "set"),
             ProgramCommand(
-                "zrangestore", -5, (1, 2, 1), "sortedset", "Keeps what ZRANGE answers."
+                "zrangestore", -5, (1, 2, 1), "sortedset", "Stores a range of members of a sorted set in a key."
             ) {
                 (space, words) throws(OperationError) in
                 let command = [Array("zrange".utf8)] + words.rest(2) + [Array("withscores".utf8)]
@@ -54,18 +55,20 @@ extension Workspace {
                 try space.set(try words[1], to: value)
                 return .count(members.count)
             },
-            several("lmpop", "list", at: 1, "Takes elements of the first list that has some."),
+            several("lmpop", "list", at: 1, "Pops elements from the first non-empty list."),
             several(
-                "blmpop", "list", at: 2, "The same as LMPOP, and waits for an element.",
+                "blmpop", "list", at: 2, "Like LMPOP, but blocks until an element is available.",
                 waits: .firstWord),
             several(
-                "zmpop", "sortedset", at: 1, "Takes members of the first sorted set with some."),
+                "zmpop", "sortedset", at: 1, "Pops the lowest- or highest-scoring members of the first non-empty"
+                    + " sorted set."),
             several(
-                "bzmpop", "sortedset", at: 2, "The same as ZMPOP, and waits for a member.",
+                "bzmpop", "sortedset", at: 2, "Like ZMPOP, but blocks until a member is available.",
                 waits: .firstWord),
         ]
 
-    /// `NUMBER KEY… [WEIGHTS NUMBER…] [AGGREGATE SUM | MIN | MAX] [WITHSCORES]`.
+    /// The arguments of ZUNION, ZINTER and ZDIFF: `NUMKEYS KEY… [WEIGHTS WEIGHT…] [AGGREGATE SUM |
+    /// MIN | MAX] [WITHSCORES]`.
     private struct Combination {
         let keys: [[UInt8]]
         var weights: [Double]
@@ -108,7 +111,7 @@ extension Workspace {
         }
     }
 
-    /// The keys behind the word that counts them.
+    /// Returns the keys that follow the `numkeys` argument.
     private static func keys(
         _ words: Arguments, countAt place: Int
     ) throws(OperationError) -> [[UInt8]] {
@@ -121,7 +124,7 @@ extension Workspace {
         return try words.slice(place + 1, count: count)
     }
 
-    /// Members of a set have the score 1.
+    /// Returns the scored members of each key. Members of a plain set get the score 1.
     private static func scores(
         _ space: inout Workspace, _ keys: [[UInt8]]
     ) throws(OperationError) -> [[Scored]] {
@@ -166,10 +169,10 @@ extension Workspace {
         return wanted.sorted(by: <)
     }
 
-    /// `NUMBER KEY… [LIMIT NUMBER]`: how many members all of them have.
+    /// Defines ZINTERCARD or SINTERCARD, which take `NUMKEYS KEY… [LIMIT N]`.
     private static func cardinality(_ name: String, _ group: String) -> ProgramCommand {
         ProgramCommand(
-            name, -3, (0, 0, 0), group, "How many members all of them have: LIMIT.",
+            name, -3, (0, 0, 0), group, "Returns the number of members in the intersection of the given keys.",
             further: .counted(1), write: false
         ) {
             (space, words) throws(OperationError) in
@@ -192,7 +195,8 @@ extension Workspace {
         }
     }
 
-    /// `[SECONDS] NUMBER KEY… (LEFT | RIGHT | MIN | MAX) [COUNT NUMBER]`.
+    /// Defines LMPOP, ZMPOP or a blocking variant. They take `[TIMEOUT] NUMKEYS KEY… (LEFT | RIGHT
+    /// | MIN | MAX) [COUNT N]`.
     private static func several(
         _ name: String, _ group: String, at place: Int, _ summary: String,
         waits: ProgramCommand.Waiting = .never

@@ -1,9 +1,9 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations on what the readers of a group were given and have not done yet.
+    /// The commands on the pending entries list of a consumer group.
     static let groups: [OperationCommand] = [
-        .writes("xack", -4, "stream", "Entries that a reader of a group has done.") {
+        .writes("xack", -4, "stream", "Acknowledges entries, removing them from a consumer group's pending entries list.") {
             (value, words, _) throws(OperationError) in
             var stream = try StreamValue(value)
             let name = try words[1]
@@ -19,16 +19,16 @@ extension Operation {
             return .count(count)
         },
         .reads(
-            "xpending", -3, "stream", "Entries that readers of a group have not done yet.", pending),
+            "xpending", -3, "stream", "Returns the pending entries list of a consumer group, or a summary of it.", pending),
         .writes(
-            "xclaim", -6, "stream", "Gives entries of other readers of the group to this one.",
+            "xclaim", -6, "stream", "Transfers pending entries to another consumer of the group.",
             claim),
         .writes(
-            "xautoclaim", -6, "stream", "The same for all that wait for long: COUNT, JUSTID.",
+            "xautoclaim", -6, "stream", "Transfers pending entries that have been idle for a minimum time to a consumer.",
             claimOld),
     ]
 
-    /// The place of a group in a stream.
+    /// Returns the index of a consumer group in the stream. Throws NOGROUP if it does not exist.
     static func group(
         _ name: [UInt8], of stream: StreamValue, _ command: String
     ) throws(OperationError) -> Int {
@@ -40,7 +40,7 @@ extension Operation {
         return place
     }
 
-    /// `xpending GROUP [[IDLE MILLISECONDS] FIRST LAST COUNT [READER]]`.
+    /// Implements `XPENDING key GROUP [[IDLE MILLISECONDS] START END COUNT [CONSUMER]]`.
     private static let pending: Function = { (value, words, context) throws(OperationError) in
         let stream = try StreamValue(value)
         let group = stream.groups[try group(words[1], of: stream, words.name)]
@@ -79,8 +79,8 @@ extension Operation {
             })
     }
 
-    /// `xclaim GROUP READER IDLE ID… [IDLE | TIME | RETRYCOUNT NUMBER] [LASTID ID] [FORCE]
-    /// [JUSTID]`.
+    /// Implements `XCLAIM key GROUP CONSUMER MIN-IDLE ID… [(IDLE | TIME | RETRYCOUNT) N] [LASTID
+    /// ID] [FORCE] [JUSTID]`.
     private static let claim: Function = { (value, words, context) throws(OperationError) in
         var stream = try StreamValue(value)
         let place = try group(words[1], of: stream, words.name)
@@ -134,8 +134,9 @@ extension Operation {
         return .array(given.map { wantsNames ? .bytes($0.id.text) : $0.reply })
     }
 
-    /// `xautoclaim GROUP READER IDLE START [COUNT NUMBER] [JUSTID]`: where to go on, the entries,
-    /// and the names of those that were deleted meanwhile.
+    /// Implements `XAUTOCLAIM key GROUP CONSUMER MIN-IDLE START [COUNT N] [JUSTID]`. The reply has
+    /// the next cursor, the claimed entries, and the IDs of pending entries that were deleted from
+    /// the stream.
     private static let claimOld: Function = { (value, words, context) throws(OperationError) in
         var stream = try StreamValue(value)
         let place = try group(words[1], of: stream, words.name)

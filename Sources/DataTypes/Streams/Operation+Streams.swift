@@ -1,10 +1,10 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations on the entries of streams.
+    /// The single-key commands on stream entries.
     static let streams: [OperationCommand] = [
-        .writes("xadd", -5, "stream", "Adds an entry: NOMKSTREAM, MAXLEN, MINID.", addEntry),
-        .writes("xdel", -3, "stream", "Deletes entries.") {
+        .writes("xadd", -5, "stream", "Appends an entry to a stream and optionally trims the stream.", addEntry),
+        .writes("xdel", -3, "stream", "Deletes entries from a stream.") {
             (value, words, _) throws(OperationError) in
             var stream = try StreamValue(value)
             var names: [EntryID] = []
@@ -15,7 +15,7 @@ extension Operation {
             if count > 0 { stream.store(in: &value) }
             return .count(count)
         },
-        .writes("xtrim", -4, "stream", "Keeps the latest entries: MAXLEN, MINID.") {
+        .writes("xtrim", -4, "stream", "Removes the oldest entries of a stream, by length or by minimum ID.") {
             (value, words, _) throws(OperationError) in
             var stream = try StreamValue(value)
             var index = 1
@@ -26,7 +26,7 @@ extension Operation {
         },
         .writes(
             "xsetid", -3, "stream",
-            "Names of new entries will be higher than this one: ENTRIESADDED, MAXDELETEDID."
+            "Sets the last generated ID of a stream."
         ) {
             (value, words, _) throws(OperationError) in
             guard value != nil else { throw OperationError(text: "ERR no such key") }
@@ -67,14 +67,14 @@ extension Operation {
             stream.store(in: &value)
             return .ok
         },
-        .reads("xlen", 2, "stream", "How many entries there are.") {
+        .reads("xlen", 2, "stream", "Returns the number of entries in a stream.") {
             (value, _, _) throws(OperationError) in .count(try StreamValue(value).count)
         },
-        .reads("xrange", -4, "stream", "Entries from one name to another: COUNT.") {
+        .reads("xrange", -4, "stream", "Returns the stream entries in a range of IDs.") {
             (value, words, _) throws(OperationError) in
             try entries(value, words, first: try words[1], last: try words[2], reversed: false)
         },
-        .reads("xrevrange", -4, "stream", "The same, the latest first.") {
+        .reads("xrevrange", -4, "stream", "Returns the stream entries in a range of IDs, newest first.") {
             (value, words, _) throws(OperationError) in
             try entries(value, words, first: try words[2], last: try words[1], reversed: true)
         },
@@ -88,7 +88,8 @@ extension Operation {
         return id
     }
 
-    /// `xadd [NOMKSTREAM] [MAXLEN | MINID [= | ~] NUMBER [LIMIT NUMBER]] (* | ID) FIELD VALUE…`.
+    /// Implements `XADD key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] THRESHOLD [LIMIT N]] (* | ID)
+    /// FIELD VALUE…`.
     private static let addEntry: Function = { (value, words, context) throws(OperationError) in
         var stream = try StreamValue(value)
         var index = 1
@@ -119,7 +120,8 @@ extension Operation {
     private static let exhausted = OperationError(
         text: "ERR The stream has exhausted the last possible ID, unable to add more items")
 
-    /// `*` for the present moment, `5-*` for the next one of the moment 5, or a name.
+    /// Resolves the ID argument of XADD: `*` for the current time, `5-*` for the next sequence
+    /// number at time 5, or an explicit ID.
     private static func newID(
         _ name: [UInt8], after last: EntryID, _ context: Context
     ) throws(OperationError) -> EntryID {
@@ -150,8 +152,8 @@ extension Operation {
         return id
     }
 
-    /// How many entries went, when the words at `index` say what to keep; `index` is then behind
-    /// them.
+    /// Applies the MAXLEN or MINID option at `index` and advances `index` past it. Returns the
+    /// number of entries removed, or nil if there is no such option.
     private static func trim(
         _ stream: inout StreamValue, _ words: Arguments, _ index: inout Int
     ) throws(OperationError) -> Int? {
@@ -197,9 +199,9 @@ extension Operation {
     }
 }
 
-/// Names between two ends: `-`, `+`, `5`, `5-1` or, for what lies outside of it, `(5-1`.
+/// A range of stream IDs. A bound is `-`, `+`, `5`, `5-1`, or exclusive as in `(5-1`.
 struct EntryRange {
-    /// The lowest name inside of it, and the highest one.
+    /// The lowest ID in the range. Both `first` and `last` are inclusive.
     let first: EntryID
     let last: EntryID
 

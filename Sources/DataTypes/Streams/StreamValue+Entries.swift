@@ -1,11 +1,11 @@
 import GrepvineDistCore
 
-/// The entries of a stream, in their order: those in pieces, if there are any, and behind them
-/// those in the record. Whoever needs a piece that was not read yet hears of it as an error
-/// (`OperationError.wanted`), and is called again once it is there.
+/// Access to the entries of a stream. The older entries are in chunks, if there are any, and the
+/// newest are in the root record. A method that needs a chunk that is not loaded throws a
+/// `CommandFailure` with `missingChunks`, and the command is retried after loading it.
 extension StreamValue {
-    /// Pieces that were read, by their names. None ever changes: whoever has read more of them has
-    /// the same stream.
+    /// The loaded chunks by name. Chunks are immutable, so the cache is ignored when streams are
+    /// compared or hashed.
     struct ReadPieces: Hashable, Sendable {
         var known: [[UInt8]: [UInt8]] = [:]
 
@@ -18,16 +18,17 @@ extension StreamValue {
 
     var count: Int { CollectionText.count(lines) + older.elements - cut }
 
-    /// What the record has counts as one more part behind the pieces.
+    /// The part index of the root record's entries. The parts of a stream are its chunks followed
+    /// by the root record.
     private var lastPart: Int { older.pieces.count }
 
-    /// How many entries a part has.
+    /// Returns the number of entries in a part.
     private func size(of part: Int) -> Int {
         guard part < lastPart else { return CollectionText.count(lines) }
         return older.pieces[part].elements - (part == 0 ? cut : 0)
     }
 
-    /// The part that has the entry of a name, if there is one.
+    /// Returns the part whose range covers the ID.
     private func part(of id: EntryID) -> Int {
         let isHere = !lines.isEmpty && Self.id(ofLine: lines[...]) <= id
         return isHere || older.pieces.isEmpty ? lastPart : older.index(of: id)
@@ -47,7 +48,7 @@ extension StreamValue {
         return text
     }
 
-    /// All entries as text.
+    /// Returns the lines of all entries.
     private func allLines() throws(OperationError) -> [UInt8] {
         var texts = PieceTexts(texts.known)
         let text = (0...lastPart).flatMap { self.text(of: $0, &texts) }
@@ -55,7 +56,7 @@ extension StreamValue {
         return text
     }
 
-    /// A copy of the stream with all entries inline instead of in pieces.
+    /// Returns a copy of the stream with all entries inline instead of in chunks.
     func whole() throws(OperationError) -> StreamValue {
         var stream = self
         stream.lines = try allLines()
@@ -63,7 +64,8 @@ extension StreamValue {
         return stream
     }
 
-    /// Several entries will be asked for, so that their pieces are read together.
+    /// Checks that the chunks for all the IDs are loaded, so that missing ones are requested
+    /// together.
     func prepare(_ ids: some Sequence<EntryID>) throws(OperationError) {
         guard !older.pieces.isEmpty else { return }
         var texts = PieceTexts(texts.known)
@@ -92,7 +94,7 @@ extension StreamValue {
             ?? .lowest
     }
 
-    /// Where the line of the first entry begins that is not below a name.
+    /// Returns the offset of the first line whose ID is at least `id`.
     private static func place(notBelow id: EntryID, in lines: [UInt8]) -> Int {
         CollectionText.firstLine(in: lines) { Self.id(ofLine: $0) < id }
     }
@@ -108,7 +110,8 @@ extension StreamValue {
         return Self.line(of: id, in: text).map { Entry(text[$0]) }
     }
 
-    /// Entries from one name to another, the first ones or the last ones of them.
+    /// Returns up to `limit` entries in an inclusive range of IDs, starting from the newest if
+    /// `reversed`.
     func entries(
         from first: EntryID = .lowest, through last: EntryID = .highest, limit: Int = .max,
         reversed: Bool = false
@@ -116,8 +119,8 @@ extension StreamValue {
         guard first <= last, limit > 0 else { return [] }
         let parts = part(of: first)...part(of: last)
         var texts = PieceTexts(texts.known)
-        // Pieces that must be read first are taken to have what they say, but for the one at the
-        // end of the range, which may have nothing of it.
+        // To decide how many chunks to request, count a missing chunk with its size in the index.
+        // The first chunk visited does not count, because it may have no entry in the range.
         var (found, awaited, bytes) = ([Entry](), 0, 0)
         for part in reversed ? Array(parts.reversed()) : Array(parts)
         where found.count + awaited < limit {
@@ -141,8 +144,8 @@ extension StreamValue {
         }
         guard bytes <= LongList.mostAtOnce else {
             throw OperationError(
-                text: "ERR these entries have \(bytes) bytes, the limit is \(LongList.mostAtOnce):"
-                    + " ask for fewer with COUNT")
+                text: "ERR the entries take \(bytes) bytes, the limit is"
+                    + " \(LongList.mostAtOnce); request fewer with COUNT")
         }
         try texts.areThere()
         return found
@@ -160,7 +163,7 @@ extension StreamValue {
         return (0..<part).reduce(CollectionText.count(here)) { $0 + size(of: $1) }
     }
 
-    /// How many entries come after one.
+    /// Returns the number of entries with an ID greater than `id`.
     func count(after id: EntryID) throws(OperationError) -> Int {
         guard id < last, let next = id.next else { return 0 }
         return count - (try count(below: next))
@@ -173,7 +176,8 @@ extension StreamValue {
         last = entry.id
     }
 
-    /// Only so many of the latest entries stay. No piece is read for that. Returns how many went.
+    /// Keeps only the newest `maxLength` entries, without loading any chunk. Returns the number of
+    /// entries removed.
     mutating func trim(to most: Int) -> Int {
         let surplus = max(0, count - most)
         var left = surplus
@@ -195,12 +199,12 @@ extension StreamValue {
         return surplus
     }
 
-    /// Entries below a name go. Returns how many.
+    /// Removes the entries with an ID less than `id` and returns their number.
     mutating func trim(below id: EntryID) throws(OperationError) -> Int {
         trim(to: count - (try count(below: id)))
     }
 
-    /// False when there is no such entry.
+    /// Deletes an entry. Returns false if it does not exist.
     mutating func delete(_ id: EntryID) throws(OperationError) -> Bool {
         let part = part(of: id)
         var text = try text(of: part)
@@ -217,15 +221,15 @@ extension StreamValue {
         return true
     }
 
-    /// What XSETID says of entries that are no more. Nil changes nothing.
+    /// Applies the ENTRIESADDED and MAXDELETEDID options of XSETID. A nil argument changes nothing.
     mutating func set(added: Int64?, deleted: EntryID?) {
         if let added { gone = Self.bounded(added - Int64(count)) }
         if let deleted { self.deleted = deleted }
     }
 
-    // MARK: Folding
+    // MARK: Chunking
 
-    /// What trimming has dropped of the first piece goes, if that is to be written anyway.
+    /// Removes the trimmed entries from the first chunk if that chunk is being rewritten anyway.
     private mutating func dropCut() {
         guard cut > 0, older.isNew(0) else { return }
         var texts = PieceTexts([:])
@@ -234,9 +238,10 @@ extension StreamValue {
         cut = 0
     }
 
-    /// What a stream is to be stored as when its record is long; nil when it can stay as it is.
+    /// Returns the root record and new chunks to store for a large stream, or nil if it can be
+    /// stored unchanged.
     ///
-    /// - Parameter size: of a piece of a list, in bytes.
+    /// - Parameter size: The chunk size for lists, in bytes.
     static func folded(
         _ value: StoredValue, of key: Key, under version: Version, size: Int
     ) -> LongList.Folded? {
@@ -244,7 +249,8 @@ extension StreamValue {
         stream.dropCut()
         let isShort = stream.older.pieces.isEmpty
         let bytes = stream.older.bytes + stream.lines.count
-        // Adding an entry writes the lines that name pieces, and the entries in the record.
+        // Each XADD rewrites the chunk index and the inline entries, so the chunk size balances the
+        // two.
         let most = max(size / 4, LongTable.usualPiece(of: bytes))
         if stream.lines.count > (isShort ? size * 5 / 2 : most * 5 / 4) {
             let start = CollectionText.start(ofLeast: most / 4, in: stream.lines)
@@ -264,7 +270,7 @@ extension StreamValue {
 }
 
 extension PieceTexts {
-    /// Ends an operation that needs pieces which are not there.
+    /// Throws if the command requested chunks that are not loaded.
     fileprivate func areThere() throws(OperationError) {
         guard missing.isEmpty else { throw OperationError(wanted: missing) }
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// The name of an entry: when it was added, in milliseconds, and its place among those of the same
-/// moment.
+/// The ID of a stream entry: a Unix time in milliseconds and a sequence number within that
+/// millisecond.
 struct EntryID: Hashable, Comparable, Sendable {
     var time: UInt64
     var place: UInt64
@@ -9,7 +9,7 @@ struct EntryID: Hashable, Comparable, Sendable {
     static let lowest = EntryID(time: 0, place: 0)
     static let highest = EntryID(time: .max, place: .max)
 
-    /// `TIME-PLACE`; `place` stands for a missing second half.
+    /// Parses `TIME-SEQUENCE`. The `sequence` argument is the default if the text has only a time.
     init?(_ text: some Collection<UInt8>, place: UInt64 = 0) {
         var numbers: (UInt64?, UInt64?) = (nil, nil)
         var isSecond = false
@@ -34,13 +34,13 @@ struct EntryID: Hashable, Comparable, Sendable {
 
     var text: [UInt8] { Array("\(time)-\(place)".utf8) }
 
-    /// Nil before the first one that there is.
+    /// The preceding ID, or nil for the lowest possible ID.
     var previous: EntryID? {
         if place > 0 { return EntryID(time: time, place: place - 1) }
         return time > 0 ? EntryID(time: time - 1, place: .max) : nil
     }
 
-    /// Nil after the last one that there is.
+    /// The following ID, or nil for the highest possible ID.
     var next: EntryID? {
         if place < .max { return EntryID(time: time, place: place + 1) }
         return time < .max ? EntryID(time: time + 1, place: 0) : nil
@@ -51,20 +51,20 @@ struct EntryID: Hashable, Comparable, Sendable {
     }
 }
 
-/// What a stream holds. Its text has a line for each entry: the name, then fields and values.
-/// Lines that begin with `@` stand before them: `@last` with the name of the latest entry when that
-/// was deleted, `@gone` with the number of entries that are no more, `@deleted` with the highest
-/// name that XDEL took, and `@group` for each group of readers.
+/// A stream with its entries and consumer groups. The stored text has one line per entry: the ID,
+/// then the fields and values. Metadata lines come first and begin with `@`: `@last` is the last
+/// generated ID unless the final entry line has it, `@gone` the number of removed entries,
+/// `@deleted` the highest ID deleted by XDEL, and `@group` a consumer group.
 ///
-/// The record of a long stream has the latest entries alone, and those before them lie in pieces
-/// (docs/decisions/0050). Before everything else it has a line with the number of pieces and `cut`,
-/// then a line for each piece. Those lines begin with a tab.
+/// The root record of a large stream holds only the newest entries; older ones are in chunks
+/// (decision 0050). Such a record starts with a line with the number of chunks and
+/// `trimmedInFirstChunk`, then one line per chunk. These lines begin with a tab.
 ///
-/// Entries stay text until somebody asks for them: adding one to a long stream reads none.
+/// Entries are decoded on demand, so appending to a large stream does not parse the existing ones.
 struct StreamValue: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         let id: EntryID
-        /// Fields and values, one after the other, as a list is kept.
+        /// The alternating fields and values, encoded like a list.
         private let text: [UInt8]
 
         init(id: EntryID, fields: some Sequence<[UInt8]>) {
@@ -87,43 +87,47 @@ struct StreamValue: Hashable, Sendable {
         }
     }
 
-    /// An entry that was given to a reader, who has not said that it is done.
+    /// An item of the pending entries list: an entry that was delivered to a consumer and is not
+    /// yet acknowledged.
     struct Pending: Hashable, Sendable {
         let id: EntryID
         var reader: [UInt8]
-        /// When it was given last, in milliseconds of the wall clock.
+        /// The time of the last delivery, as a Unix time in milliseconds.
         var time: Int64
-        /// How often it was given.
+        /// The number of times that the entry was delivered.
         var count: Int64
     }
 
+    /// A consumer in a consumer group.
     struct Reader: Hashable, Sendable {
         let name: [UInt8]
-        /// When it asked last, in milliseconds of the wall clock.
+        /// The time of the consumer's last recorded read or claim, as a Unix time in milliseconds.
         var seen: Int64
     }
 
+    /// A consumer group with its consumers and its pending entries list.
     struct Group: Hashable, Sendable {
         let name: [UInt8]
-        /// The latest entry that some reader was given.
+        /// The ID of the newest entry delivered to any consumer of the group.
         var last: EntryID
         var readers: [Reader] = []
-        /// In the order of entries.
+        /// The pending entries list, sorted by ID.
         var pending: [Pending] = []
     }
 
-    /// The lines of the entries kept in the record itself, in order.
+    /// The lines of the entries stored in the root record, in ID order.
     var lines: [UInt8] = []
-    /// Entries before those.
+    /// The chunks that hold the entries older than those in `lines`.
     var older = PieceRow<EntryID>()
-    /// So many entries of the first piece are no more.
+    /// The number of leading entries of the first chunk that were trimmed but are still stored in
+    /// it.
     var cut = 0
     var texts = ReadPieces()
-    /// The highest entry id that the stream has ever had.
+    /// The highest ID that the stream has ever had.
     var last = EntryID.lowest
-    /// How many entries are no more.
+    /// The number of entries that were trimmed or deleted.
     var gone: Int64 = 0
-    /// The highest one that was deleted by its name.
+    /// The highest ID deleted by XDEL.
     var deleted = EntryID.lowest
     var groups: [Group] = []
 
@@ -147,7 +151,7 @@ struct StreamValue: Hashable, Sendable {
         var start = 0
         if value.contentType == .longStream {
             guard readPieces(text, &start) else {
-                throw OperationError(text: "ERR the stream is damaged: its record names no pieces")
+                throw OperationError(text: "ERR the stream is corrupt: its chunk index is invalid")
             }
             texts.known = value.texts
         }
@@ -160,7 +164,8 @@ struct StreamValue: Hashable, Sendable {
         last = max(last, latestHere ?? last)
     }
 
-    /// The first lines of the record of a long stream.
+    /// Parses the header and the chunk index of a chunked stream's root record. Returns false if
+    /// they are malformed.
     private mutating func readPieces(_ text: [UInt8], _ start: inout Int) -> Bool {
         let end = CollectionText.end(ofFirst: 1, in: text)
         let words = text[..<end].dropLast().split(separator: CollectionText.tab)
@@ -188,11 +193,12 @@ struct StreamValue: Hashable, Sendable {
         }
     }
 
-    /// A time or count that a client has given or a record says, within a range in which no sum or
-    /// difference overflows.
+    /// Clamps a time or count from a client or a record to `0...2^62`, to keep arithmetic on it
+    /// from overflowing.
     static func bounded(_ number: Int64?) -> Int64 { min(max(0, number ?? 0), 1 << 62) }
 
-    /// A stream stays when its last entry is deleted, so that no name comes twice.
+    /// Stores the stream in `value`. Unlike other collections, a stream survives the deletion of
+    /// its last entry, so that IDs are never reused.
     func store(in value: inout StoredValue?) {
         let isNew = value == nil && isEmpty && groups.isEmpty && last == .lowest
         let type = older.pieces.isEmpty ? ContentType.stream : .longStream
@@ -201,7 +207,7 @@ struct StreamValue: Hashable, Sendable {
         value?.texts = texts
     }
 
-    /// The latest entry in the record; nil when none is left there.
+    /// The ID of the newest entry in the root record, or nil if it holds no entries.
     private var latestHere: EntryID? {
         lines.isEmpty ? nil : Entry(lines[CollectionText.start(ofLast: 1, in: lines)...]).id
     }
@@ -218,7 +224,7 @@ struct StreamValue: Hashable, Sendable {
         return text + CollectionText.encode(elements) + lines
     }
 
-    /// Upper bound on the bytes of the stream's text, even if everything in it is escaped.
+    /// Upper bound on the encoded size in bytes, assuming that every byte is escaped.
     var mostBytes: Int {
         groups.reduce(lines.count + 192 + older.pieces.count * 160) { sum, group in
             sum + 2 * group.name.count + 128
@@ -229,8 +235,9 @@ struct StreamValue: Hashable, Sendable {
 }
 
 extension StreamValue.Group {
-    /// A line for the group and its latest entry; for each reader `@` with its name, and when it
-    /// asked; for each pending entry its name with the time, how often it was given, and to whom.
+    /// The encoded group. The first line has its name and last delivered ID. Each consumer has a
+    /// line with `@`, its name and its seen time. Each pending entry has a line with its ID,
+    /// delivery time, delivery count and consumer.
     fileprivate var text: [UInt8] {
         var elements = [Element(name, last.text)]
         elements += readers.map { Element([UInt8(ascii: "@")] + $0.name, Array("\($0.seen)".utf8)) }
@@ -264,7 +271,7 @@ extension StreamValue.Group {
         }
     }
 
-    /// The reader has asked; it is known from then on.
+    /// Updates a consumer's seen time, creating the consumer if needed.
     mutating func note(_ reader: [UInt8], at time: Int64) {
         if let place = readers.firstIndex(where: { $0.name == reader }) {
             readers[place].seen = time
@@ -273,7 +280,8 @@ extension StreamValue.Group {
         }
     }
 
-    /// Notes that a reader was seen, at most once in `span` milliseconds. False if nothing changes.
+    /// Updates a consumer's seen time at most once per `interval` milliseconds. Returns false if
+    /// nothing changed.
     mutating func note(_ reader: [UInt8], at time: Int64, every span: Int64) -> Bool {
         let seen = readers.first { $0.name == reader }?.seen
         guard seen.map({ time - $0 >= span }) ?? true else { return false }
@@ -281,7 +289,8 @@ extension StreamValue.Group {
         return true
     }
 
-    /// An entry is given to a reader.
+    /// Records a delivery to a consumer by adding or replacing the entry in the pending entries
+    /// list.
     mutating func give(_ id: EntryID, to reader: [UInt8], at time: Int64, count: Int64 = 1) {
         let new = StreamValue.Pending(
             id: id, reader: reader, time: StreamValue.bounded(time),

@@ -1,19 +1,21 @@
 import GrepvineDistCore
 
-/// Commands on several streams, and on groups of readers. A group gives each entry to one of its
-/// readers.
+/// The XREAD, XREADGROUP, XGROUP and XINFO commands. A consumer group delivers each entry to one of
+/// its consumers.
 extension Workspace {
     static let streamCommands: [ProgramCommand] = [
         ProgramCommand(
             "xread", -4, (0, 0, 0), "stream",
-            "Entries behind others, of several streams: COUNT, BLOCK.",
+            "Returns the entries after the given IDs from one or more streams, optionally"
+                + " blocking.",
             further: .behindStreams(from: 1),
             write: false, waits: .blockOption(from: 1)
         ) {
             (space, words) throws(OperationError) in
             let reading = try Reading(words, from: 1)
             try space.prepare(reading.keys.map { Key($0) })
-            // `$` means the latest entry at the first look, not at each.
+            // Resolve `$` on the first attempt only, so that retries of a blocked XREAD see the
+            // entries added since.
             var names = reading.names
             for (index, key) in reading.keys.enumerated() {
                 let stream = try StreamValue(try space.stream(of: key))
@@ -37,16 +39,18 @@ extension Workspace {
         },
         ProgramCommand(
             "xreadgroup", -7, (0, 0, 0), "stream",
-            "Entries that no other reader of the group was given: COUNT, BLOCK, NOACK.",
+            "Delivers new or pending stream entries to a consumer of a group, optionally"
+                + " blocking.",
             further: .behindStreams(from: 4), waits: .blockOption(from: 4), readForGroup),
         ProgramCommand(
             "xgroup", -2, (2, 2, 1), "stream",
-            "CREATE, SETID, DESTROY, CREATECONSUMER, DELCONSUMER.", changeGroup),
+            "Creates, changes and deletes consumer groups and their consumers.", changeGroup),
         ProgramCommand(
-            "xinfo", -2, (2, 2, 1), "stream", "STREAM, GROUPS, CONSUMERS.", write: false, describe),
+            "xinfo", -2, (2, 2, 1), "stream", "Returns information about a stream, its consumer groups or their consumers.", write: false, describe),
     ]
 
-    /// `[GROUP NAME READER] [COUNT NUMBER] [BLOCK MILLISECONDS] [NOACK] STREAMS KEY… ID…`.
+    /// The arguments of XREAD and XREADGROUP: `[COUNT N] [BLOCK MILLISECONDS] [NOACK] STREAMS KEY…
+    /// ID…`.
     private struct Reading {
         let keys: [[UInt8]]
         let names: [[UInt8]]
@@ -96,7 +100,7 @@ extension Workspace {
             var stream = try StreamValue(value)
             let place = try Operation.group(group, of: stream, words.name)
             guard name == [UInt8(ascii: ">")] else {
-                // What it was given before and has not done.
+                // An explicit ID reads the consumer's own pending entries again.
                 let first = try Operation.entryID(name)
                 let mine = stream.groups[place].pending.filter {
                     $0.reader == reader && $0.id > first
@@ -122,7 +126,8 @@ extension Workspace {
             let found = try stream.entries(
                 after: stream.groups[place].last, limit: reading.limit)
             guard let last = found.last else {
-                // Whoever asks is known, so that nobody takes it for dead.
+                // Update the seen time even without new entries, so that a polling consumer does
+                // not look dead.
                 if stream.groups[place].note(reader, at: now, every: 10_000) {
                     stream.store(in: &value)
                     try space.set(key, to: value)
@@ -232,11 +237,12 @@ extension Workspace {
         }
     }
 
-    /// `xinfo STREAM KEY [FULL [COUNT NUMBER]]`.
+    /// Implements `XINFO STREAM KEY [FULL [COUNT N]]`.
     private static func describe(
         _ stream: StreamValue, _ words: Arguments
     ) throws(OperationError) -> [OperationReply] {
-        // A stream is text here, in the record and in pieces, where Redis has a tree of blocks.
+        // Streams have no radix tree here, so the radix tree fields are derived from the number of
+        // chunks.
         let blocks = stream.older.pieces.count + (stream.lines.isEmpty ? 0 : 1)
         let (first, last) = (try stream.earliest, try stream.latest)
         let fields: [OperationReply] = [
@@ -267,8 +273,8 @@ extension Workspace {
         ]
     }
 
-    /// How many entries a group has read since the stream began; null when that is not known,
-    /// as after entries were deleted that it had not read.
+    /// Returns the `entries-read` counter of a consumer group. It is null if unknown, for example
+    /// after unread entries were deleted.
     private static func read(
         by group: StreamValue.Group, of stream: StreamValue
     ) throws(OperationError) -> OperationReply {

@@ -1,55 +1,55 @@
 import GrepvineDistCore
 
 extension Operation {
-    /// Operations on values that are plain bytes, and those on all kinds.
+    /// The string commands, and the generic commands EXISTS, TYPE, DEL and UNLINK.
     static let strings: [OperationCommand] = [
-        .reads("get", 2, "string", "The value of a key.") {
+        .reads("get", 2, "string", "Returns the string value of a key.") {
             (value, _, _) throws(OperationError) in reply(try text(value))
         },
-        .reads("strlen", 2, "string", "The length of a value.") {
+        .reads("strlen", 2, "string", "Returns the length of a string in bytes.") {
             (value, _, _) throws(OperationError) in .count(try text(value)?.bytes.count ?? 0)
         },
-        .reads("getrange", 4, "string", "Part of a value.", range),
-        .reads("substr", 4, "string", "The same as GETRANGE.", range),
-        .reads("exists", -2, "generic", "How many keys exist.", keys: .several) {
+        .reads("getrange", 4, "string", "Returns a substring of a string value.", range),
+        .reads("substr", 4, "string", "An alias of GETRANGE.", range),
+        .reads("exists", -2, "generic", "Returns how many of the given keys exist.", keys: .several) {
             (value, _, _) throws(OperationError) in .flag(value != nil)
         },
-        .reads("type", 2, "generic", "string, hash, list, set, zset or none.") {
+        .reads("type", 2, "generic", "Returns the type of a key: string, hash, list, set, zset, stream or none.") {
             (value, _, _) throws(OperationError) in
             .status(value?.contentType.redisName ?? "none")
         },
         .writes(
             "set", -3, "string",
-            "Sets a value: NX, XX or IFEQ; GET; EX, PX, EXAT, PXAT or KEEPTTL.", set),
-        .writes("setnx", 3, "string", "Sets a value where there is none.") {
+            "Sets the string value of a key, optionally with a condition and an expiry.", set),
+        .writes("setnx", 3, "string", "Sets the string value of a key only if the key does not exist.") {
             (value, words, _) throws(OperationError) in
             guard value == nil else { return .flag(false) }
             value = StoredValue(try words[1])
             return .flag(true)
         },
-        .writes("setex", 4, "string", "Sets a value that expires in seconds.") {
+        .writes("setex", 4, "string", "Sets the string value of a key with a time to live in seconds.") {
             (value, words, context) throws(OperationError) in
             try set(&value, words, unit: "EX", context)
         },
-        .writes("psetex", 4, "string", "Sets a value that expires in milliseconds.") {
+        .writes("psetex", 4, "string", "Sets the string value of a key with a time to live in milliseconds.") {
             (value, words, context) throws(OperationError) in
             try set(&value, words, unit: "PX", context)
         },
-        .writes("getset", 3, "string", "Sets a value and answers the one before.") {
+        .writes("getset", 3, "string", "Sets the string value of a key and returns the previous value.") {
             (value, words, _) throws(OperationError) in
             let old = reply(try text(value))
             value = StoredValue(try words[1])
             return old
         },
-        .writes("getdel", 2, "string", "Deletes a key and answers its value.") {
+        .writes("getdel", 2, "string", "Deletes a key and returns its string value.") {
             (value, _, _) throws(OperationError) in
             let old = reply(try text(value))
             value = nil
             return old
         },
-        .writes("del", -2, "generic", "Deletes keys, each on its own.", keys: .several, delete),
-        .writes("unlink", -2, "generic", "The same as DEL.", keys: .several, delete),
-        .writes("delifeq", 3, "string", "Deletes a key that holds this value.") {
+        .writes("del", -2, "generic", "Deletes keys. Each key is deleted independently.", keys: .several, delete),
+        .writes("unlink", -2, "generic", "An alias of DEL.", keys: .several, delete),
+        .writes("delifeq", 3, "string", "Deletes a key only if it holds the given string.") {
             (value, words, _) throws(OperationError) in
             guard let stored = try text(value), stored.bytes == (try words[1]) else {
                 return .flag(false)
@@ -57,17 +57,17 @@ extension Operation {
             value = nil
             return .flag(true)
         },
-        .writes("incr", 2, "string", "Adds 1.") {
+        .writes("incr", 2, "string", "Increments the integer value of a key by one.") {
             (value, _, _) throws(OperationError) in try add(1, to: &value)
         },
-        .writes("decr", 2, "string", "Takes 1 away.") {
+        .writes("decr", 2, "string", "Decrements the integer value of a key by one.") {
             (value, _, _) throws(OperationError) in try add(-1, to: &value)
         },
-        .writes("incrby", 3, "string", "Adds a number.") {
+        .writes("incrby", 3, "string", "Increments the integer value of a key by a number.") {
             (value, words, _) throws(OperationError) in
             try add(try words.integer(1), to: &value)
         },
-        .writes("decrby", 3, "string", "Takes a number away.") {
+        .writes("decrby", 3, "string", "Decrements the integer value of a key by a number.") {
             (value, words, _) throws(OperationError) in
             let number = try words.integer(1)
             guard number != .min else {
@@ -75,18 +75,18 @@ extension Operation {
             }
             return try add(-number, to: &value)
         },
-        .writes("incrbyfloat", 3, "string", "Adds a decimal number.", addFloat),
-        .writes("append", 3, "string", "Adds bytes at the end.") {
+        .writes("incrbyfloat", 3, "string", "Increments the value of a key by a floating-point number.", addFloat),
+        .writes("append", 3, "string", "Appends to a string value and returns the new length.") {
             (value, words, _) throws(OperationError) in
             var stored = try text(value) ?? StoredValue([])
             stored.bytes += try words[1]
             value = stored
             return .count(stored.bytes.count)
         },
-        .writes("setrange", 4, "string", "Writes over part of a value.", setRange),
+        .writes("setrange", 4, "string", "Overwrites part of a string value, starting at an offset.", setRange),
     ]
 
-    /// The value, if it is plain bytes and no hash or list.
+    /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection.
     static func text(_ value: StoredValue?) throws(OperationError) -> StoredValue? {
         guard value?.contentType.isCollection != true else { throw .wrongType }
         return value
@@ -110,7 +110,8 @@ extension Operation {
         return .ok
     }
 
-    /// `set VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | EX | PX | EXAT | PXAT NUMBER]`.
+    /// Implements `SET key VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | (EX | PX | EXAT | PXAT)
+    /// TIME]`.
     private static let set: Function = { (value, words, context) throws(OperationError) in
         var new = StoredValue(try words[1])
         var condition: String?
@@ -181,7 +182,7 @@ extension Operation {
         return .bytes(stored.bytes)
     }
 
-    /// Bytes from one place to another, both included; places below 0 count from the end.
+    /// Implements GETRANGE. Both offsets are inclusive, and negative offsets count from the end.
     private static let range: Function = { (value, words, _) throws(OperationError) in
         let bytes = try text(value)?.bytes ?? []
         let (first, last) = (try words.integer(1), try words.integer(2))
@@ -189,6 +190,8 @@ extension Operation {
         return .bytes(Array(bytes[places]))
     }
 
+    /// Converts inclusive start and stop indexes, which count from the end if negative, to a range
+    /// within `0..<count`.
     static func places(_ first: Int64, _ last: Int64, of count: Int) -> Range<Int> {
         let place = { (number: Int64) -> Int in
             let limited = Int(max(-Int64(count) - 1, min(number, Int64(count))))
@@ -204,11 +207,11 @@ extension Operation {
         guard offset >= 0 else { throw OperationError(text: "ERR offset is out of range") }
         var stored = try text(value)
         guard !piece.isEmpty else { return .count(stored?.bytes.count ?? 0) }
-        // Lengths are judged before memory is taken.
+        // Check the sizes before allocating memory.
         guard offset <= Int64(context.longestValue), piece.count <= context.longestValue else {
             throw OperationError(
-                text: "ERR string exceeds maximum allowed size (max-value-size),"
-                    + " \(context.longestValue) bytes")
+                text: "ERR string exceeds maximum allowed size (max-value-size), the limit"
+                    + " is \(context.longestValue) bytes")
         }
         stored = stored ?? StoredValue([])
         let end = Int(offset) + piece.count

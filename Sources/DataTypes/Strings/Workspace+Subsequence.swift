@@ -4,7 +4,7 @@ extension Workspace {
     static let textCommands: [ProgramCommand] = [
         ProgramCommand(
             "lcs", -3, (1, 2, 1), "string",
-            "What two values have in common, in its order: LEN, IDX, MINMATCHLEN, WITHMATCHLEN.",
+            "Returns the longest common subsequence of two strings.",
             write: false
         ) {
             (space, words) throws(OperationError) in
@@ -34,7 +34,8 @@ extension Workspace {
     ]
 }
 
-/// The longest common subsequence of two texts.
+/// The longest common subsequence of two strings, computed by dynamic programming for the LCS
+/// command.
 struct CommonSubsequence {
     struct Form {
         var isLength = false
@@ -43,26 +44,27 @@ struct CommonSubsequence {
         var shortest = 0
     }
 
-    /// A stretch that both have; the last places are included.
+    /// A run of bytes that both strings share, as an inclusive range in each.
     private struct Match {
         var first: ClosedRange<Int>
         var second: ClosedRange<Int>
     }
 
-    /// The time that it takes, and the memory, four bytes for each.
+    /// The maximum number of table cells, which bounds running time and memory. A cell takes four
+    /// bytes.
     private static let mostCells = 1 << 25
 
     private let first: [UInt8]
     private let second: [UInt8]
-    /// How much the first so many bytes of both have in common.
+    /// The table of subsequence lengths for each pair of prefixes, in row-major order.
     private var lengths: [UInt32]
 
     init(_ first: [UInt8], _ second: [UInt8]) throws(OperationError) {
         let (cells, overflow) = (first.count + 1).multipliedReportingOverflow(by: second.count + 1)
         guard !overflow, cells <= Self.mostCells else {
             throw OperationError(
-                text: "ERR the values are too long for LCS: the product of their lengths may be"
-                    + " \(Self.mostCells)")
+                text: "ERR the strings are too long for LCS: the limit for the product of"
+                    + " their lengths is \(Self.mostCells)")
         }
         (self.first, self.second) = (first, second)
         lengths = Array(repeating: 0, count: cells)
@@ -81,7 +83,8 @@ struct CommonSubsequence {
     func reply(_ form: Form) -> OperationReply {
         let length = OperationReply.integer(Int64(lengths[lengths.count - 1]))
         if form.isLength { return length }
-        // From the end, as Redis tells them.
+        // Backtrack from the end, which yields the matches in the order in which Redis returns
+        // them.
         var text: [UInt8] = []
         var matches: [Match] = []
         var (row, column) = (first.count, second.count)

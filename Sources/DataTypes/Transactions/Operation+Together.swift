@@ -1,6 +1,9 @@
 import GrepvineDistCore
 
 extension Operation {
+    /// Runs several commands on one key atomically. The first argument is a precondition: empty for
+    /// none, `-` if the key must not exist, or the expected version. Each command follows, preceded
+    /// by its argument count. The reply is null if the precondition fails.
     static let together: Function = {
         (value, words, context) throws(OperationError) in
         let condition = String(decoding: try words[1], as: UTF8.self)
@@ -22,7 +25,7 @@ extension Operation {
             guard operation.name != "together" else { throw .syntax }
             replies.append(operation.apply(amongOthersTo: &value, context))
             wants.take(from: &value)
-            // What is picked by the time differs from one to the next.
+            // Advance the time so that each command gets a different random seed.
             context.microseconds += 1
             index += 1 + Int(count)
         }

@@ -1,30 +1,32 @@
 package import GrepvineDistCore
 
-/// What is done to several keys in one step: the commands of a transaction, or a script.
+/// An atomic unit of work on several keys: a MULTI/EXEC block, a multi-key command or a script.
 package struct Program: Hashable, Sendable {
     package enum Body: Hashable, Sendable {
-        /// Each with its name and all of its arguments.
+        /// The commands of a MULTI/EXEC block, each with its name and arguments.
         case commands([[[UInt8]]])
-        /// One of them, which answers for itself.
+        /// A single command, whose reply is not wrapped in an array.
         case command([[UInt8]])
         case script([UInt8], keys: [[UInt8]], arguments: [[UInt8]])
     }
 
     package private(set) var body: Body
-    /// What keys must still hold, `.zero` for nothing; otherwise nothing is done.
+    /// The versions that the WATCHed keys must still have, `.zero` for no value. On a mismatch the
+    /// transaction does not run.
     package var watched: [Key: Version] = [:]
-    /// The names of all keys that a pattern matches, as far as the program has asked for them.
+    /// The keys that match each pattern that the transaction has listed so far.
     package var names: [[UInt8]: [Key]] = [:]
-    /// How long to try again while the reply is null, as BLPOP does; nil for once.
+    /// How long a blocking command such as BLPOP is retried while its reply is null. Nil runs it
+    /// once.
     package var patience: Duration?
-    /// What the client has selected. Scripts say the names of its keys without the prefix.
+    /// The database that the client selected. Scripts name its keys without the database prefix.
     package var database = 0
-    /// A script may not change anything (EVAL_RO).
+    /// Whether the script is forbidden to write, as with EVAL_RO.
     package var isReadOnly = false
 
     package init(_ body: Body) { self.body = body }
 
-    /// The command will be tried again in other words.
+    /// Replaces the command for later retries, such as an XREAD whose `$` was resolved to an ID.
     package mutating func rephrase(_ command: [[UInt8]]?) {
         if let command, case .command = body { body = .command(command) }
     }

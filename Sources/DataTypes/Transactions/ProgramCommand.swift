@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// A command on several keys, declared once.
+/// The definition of a command that runs as a transaction, usually on several keys: its handler and
+/// the metadata that COMMAND reports.
 package struct ProgramCommand: Sendable {
     typealias Function =
         @Sendable (inout Workspace, Arguments) throws(OperationError) -> OperationReply
@@ -14,13 +15,14 @@ package struct ProgramCommand: Sendable {
     package let waits: Waiting
     let function: Function
 
-    /// Where a command says for how long it waits until it has an answer; 0 is for ever.
+    /// The position of a blocking command's timeout argument. A timeout of 0 blocks indefinitely.
     package enum Waiting: Hashable, Sendable {
         case never
-        /// In seconds.
+        /// The timeout is the first argument, in seconds. `lastArgument` also uses seconds.
         case firstWord
         case lastWord
-        /// In milliseconds behind BLOCK, from a place on and before STREAMS.
+        /// The timeout follows BLOCK, in milliseconds. The option lies between position `from` and
+        /// STREAMS.
         case blockOption(from: Int)
     }
 

@@ -1,11 +1,11 @@
 package import GrepvineDistCore
 
-/// Commands on several keys at once.
+/// The table of commands that can run in a transaction.
 extension Workspace {
     static let table: [String: ProgramCommand.Function] = Dictionary(
         uniqueKeysWithValues: (commands + common).map { ($0.name, $0.function) })
 
-    /// How many words commands have, as `ProgramCommand.arity` says it.
+    /// The arity of each command by name, in the format of `CommandDefinition.arity`.
     static let arities: [String: Int] = Dictionary(
         uniqueKeysWithValues: Operation.commands.map { ($0.name, $0.arity) }
     ).merging((commands + common).map { ($0.name, $0.arity) }) { $1 }
@@ -14,7 +14,7 @@ extension Workspace {
         uniqueKeysWithValues: Operation.commands.map { ($0.name, $0.keys.places) }
     ).merging((commands + common).map { ($0.name, $0.keys) }) { $1 }
 
-    /// The places of the keys among the words of a command.
+    /// Returns the positions of the keys among a command's arguments.
     package static func keyPlaces(
         of command: [[UInt8]], withPatterns: Bool = false
     ) -> [Int] {
@@ -32,31 +32,34 @@ extension Workspace {
         writing.contains(String(decoding: command[0], as: UTF8.self).lowercased())
     }
 
-    /// Maximum length of a channel name to publish to. Longer names cannot be sent between nodes.
+    /// Maximum length of a Pub/Sub channel name, in bytes. Longer names cannot be sent between
+    /// nodes.
     package static let longestChannel = 65_535
 
-    /// Matches the keys of all databases but the first. FLUSHDB of that one forgets everything at
-    /// once when there are none.
+    /// A pattern that matches the keys of all databases except 0. If there are none, FLUSHDB on
+    /// database 0 can flush the entire store at once.
     package static let otherDatabases = "@db*"
-    /// FLUSHDB under a name that no client can say: as a part of something else it is not known.
+    /// The internal name of FLUSHDB. The leading space keeps it apart from FLUSHDB itself, which is
+    /// not allowed in a transaction or script.
     package static let emptying = " flushdb"
     package static let isOnlyDatabase = OperationReply.status("there is no other database")
-    /// FLUSHDB deletes so many keys in one step, and then goes on.
+    /// The number of keys that FLUSHDB deletes per transaction.
     private static let deletedAtOnce = 2_000
     package static let isNotDone = OperationReply.status("there are more keys")
 
-    /// Whether a program may have this command, whose name is in lower case.
+    /// Returns whether a transaction can contain the command. The name must be in lower case.
     package static func knows(_ name: String) -> Bool {
         table[name] != nil || Operation.isKnown(name)
     }
 
-    /// Commands that run as programs of their own when a client sends them.
+    /// The commands that run as their own transaction when a client sends them.
     package static let commands: [ProgramCommand] =
         keyCommands + listCommands + setCommands + sortedSetCommands + streamCommands
         + geoCommands + estimateCommands + textCommands + sortingCommands + bitmapCommands
         + objectCommands
 
-    /// Commands that treat each key separately, and so need no program when sent on their own.
+    /// The commands that need this implementation only inside a transaction or script. Sent on
+    /// their own, they take a different path.
     private static let common: [ProgramCommand] = [
         each("del"), each("unlink"), each("exists", write: false),
         each("touch", as: "exists", write: false),
@@ -79,7 +82,7 @@ extension Workspace {
         ProgramCommand("keys", 2, (0, 0, 0), "generic", "", write: false) {
             (space, words) throws(OperationError) in
             let names = try space.keys(matching: try words[1])
-            // Scripts that ask for names mostly go on to delete them.
+            // Prefetch the keys, because a script that lists keys usually deletes them next.
             if names.count <= 1000 { try space.prepare(names) }
             return .array(names.map { .bytes(space.name(of: $0)) })
         },
@@ -131,8 +134,9 @@ extension Workspace {
         },
     ]
 
-    /// Names in the order of their places, a thousand or more at once. The cursor is the place from
-    /// which to go on, so that a script may touch some keys now and others the next time.
+    /// Implements SCAN in a transaction. It returns keys in the order of their name hashes, in
+    /// pages of at least 1,000. The cursor is the hash at which to resume, so a script can continue
+    /// the scan in a later call.
     private static func scan(
         _ space: inout Workspace, _ words: Arguments
     ) throws(OperationError) -> OperationReply {
@@ -157,7 +161,7 @@ extension Workspace {
         var keys = try space.keys(matching: pattern).map { (place: NamePlace($0.bytes), key: $0) }
             .filter { $0.place >= start }
         keys.sort { $0 < $1 }
-        // What shares a place stays together.
+        // Keys with the same hash must be on the same page.
         let next = keys.dropFirst(most).first { $0.place != keys[most - 1].place }?.place
         let names = keys.filter { key in next.map { key.place < $0 } ?? true }.map(\.key)
         if type != nil { try space.prepare(names) }

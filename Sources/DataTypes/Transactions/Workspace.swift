@@ -1,23 +1,24 @@
 package import GrepvineDistCore
 
-/// The values of the keys that a program works on. It reads and changes them here; what is changed
-/// in the end is written.
+/// The working copy of the keys that a transaction accesses. Commands read and modify the values
+/// here, and the modified values are written at commit.
 package struct Workspace: Sendable {
-    /// What must be known before the program can go on. It then begins anew.
+    /// Data that must be fetched before the transaction can proceed. The transaction then restarts
+    /// from the beginning.
     package enum Need: Hashable, Sendable {
         case keys([Key])
-        /// The names of all keys that a pattern matches.
+        /// The names of all keys that match a pattern.
         case names([UInt8])
     }
 
     package private(set) var values: [Key: StoredValue?]
     package private(set) var need: Need?
-    /// What is to be published once the program has succeeded.
+    /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
-    /// The command as it must be tried again when it has to wait, if not as it was.
+    /// The command to use for retries of a blocking command, if it differs from the original.
     package var rephrased: [[UInt8]]?
     private let names: [[UInt8]: [Key]]
-    /// Whose keys are listed.
+    /// The database whose keys KEYS and SCAN list.
     private let database: Int
     private let isReadOnly: Bool
     package let context: Operation.Context
@@ -33,7 +34,7 @@ package struct Workspace: Sendable {
         self.context = context
     }
 
-    /// Does one command. Once something is needed, nothing more is done.
+    /// Executes one command. Once `missingInput` is set, later commands are skipped.
     package mutating func perform(_ command: [[UInt8]]) -> OperationReply {
         guard need == nil else { return Self.unfinished }
         var words = command
@@ -47,7 +48,7 @@ package struct Workspace: Sendable {
             }
             if let function = Self.table[name] { return try function(&self, Arguments(words)) }
             guard Operation.isKnown(name) else {
-                throw OperationError(text: "ERR '\(name)' can not be part of this")
+                throw OperationError(text: "ERR '\(name)' is not allowed in a transaction or script")
             }
             guard words.count > 1 else { throw .wrongCount }
             let key = words.remove(at: 1)
@@ -67,7 +68,7 @@ package struct Workspace: Sendable {
         }
     }
 
-    /// Performs a command for a script, which names keys as the clients of its database do.
+    /// Executes a command for a script, translating key names to and from the selected database.
     package mutating func performInScript(_ command: [[UInt8]]) -> OperationReply {
         guard !isReadOnly || !Self.mayWrite(command) else {
             return .error("ERR Write commands are not allowed from read-only scripts.")
@@ -78,9 +79,9 @@ package struct Workspace: Sendable {
         return Database.translated(reply, from: database)
     }
 
-    private static let unfinished = OperationReply.error("ERR something must be known first")
+    private static let unfinished = OperationReply.error("ERR the transaction needs data that is not loaded yet")
 
-    /// What the key holds, read into elements once if it is a collection.
+    /// Returns the value of a key. A collection is parsed, and reassembled first if it is chunked.
     mutating func value(of key: [UInt8]) throws(OperationError) -> StoredValue? {
         guard var value = try stored(key) else { return nil }
         if value.contentType.hasPieces { return try whole(value, of: Key(key)) }
@@ -91,7 +92,8 @@ package struct Workspace: Sendable {
         return value
     }
 
-    /// The value of a key; a long stream stays in pieces, and carries those read so far.
+    /// Returns the value of a key for a stream command. A chunked stream stays chunked and carries
+    /// the chunks loaded so far.
     mutating func stream(of key: [UInt8]) throws(OperationError) -> StoredValue? {
         guard var value = try stored(key), value.contentType == .longStream else {
             return try self.value(of: key)
@@ -100,7 +102,7 @@ package struct Workspace: Sendable {
         return value
     }
 
-    /// Keys of the pieces that a stream command needs, given only their names.
+    /// Returns the keys of the chunks that a stream command needs, given only their names.
     private func keys(ofPieces names: [[UInt8]]) -> [Key] {
         let wanted = Set(names)
         return values.flatMap { key, value in
@@ -110,22 +112,23 @@ package struct Workspace: Sendable {
         }.sorted()
     }
 
-    /// What the key holds, as it is stored.
+    /// Returns the value of a key as stored. If the key is not loaded, sets `missingInput` and
+    /// throws.
     mutating func stored(_ key: [UInt8]) throws(OperationError) -> StoredValue? {
         guard (1...Key.longest).contains(key.count) else {
-            throw OperationError(text: "ERR a key has 1 to \(Key.longest) bytes")
+            throw OperationError(text: "ERR key is \(key.count) bytes, the limit is 1 to \(Key.longest) bytes")
         }
         if let value = values[Key(key)] { return value }
         need = .keys([Key(key)])
         throw OperationError(text: "")
     }
 
-    /// What TYPE tells apart (`ContentType.kind`); nil for a key without a value.
+    /// Returns the key's Redis type as a `ContentType.kind`, or nil if the key does not exist.
     mutating func kind(of key: [UInt8]) throws(OperationError) -> UInt8? {
         try stored(key)?.contentType.kind
     }
 
-    /// Announces keys that will be used, so that the missing ones are requested together.
+    /// Declares keys that the command will use, so that the missing ones are fetched together.
     mutating func prepare(_ keys: some Sequence<Key>) throws(OperationError) {
         let missing = keys.filter { values[$0] == nil }
         guard !missing.isEmpty else { return }
@@ -135,14 +138,15 @@ package struct Workspace: Sendable {
 
     mutating func set(_ key: [UInt8], to value: StoredValue?) throws(OperationError) {
         guard value?.isLonger(than: context.longestValue) != true else {
-            throw OperationError(text: "ERR the value would be longer than max-value-size")
+            throw OperationError(text: "ERR the value would exceed the limit of \(context.longestValue) bytes"
+                + " (max-value-size)")
         }
         _ = try stored(key)
         replace(Key(key), by: value)
     }
 
-    /// Pieces that a collection loses and that were read go with the same step. Others are found
-    /// later.
+    /// Replaces a value. Loaded chunks that it no longer references are deleted in the same
+    /// transaction; other orphan chunks are collected later.
     private mutating func replace(_ key: Key, by value: StoredValue?) {
         if values.count > 1, let old = values[key] ?? nil, old.contentType.hasPieces {
             let left = Set(value?.pieceNames ?? [])
@@ -154,10 +158,10 @@ package struct Workspace: Sendable {
         values[key] = .some(value)
     }
 
-    /// Texts of the collection's pieces that have been read, by name.
+    /// Returns the contents of the collection's loaded chunks, by name.
     private func texts(of value: StoredValue?, _ key: Key) -> [[UInt8]: [UInt8]] {
         var texts: [[UInt8]: [UInt8]] = [:]
-        // Without any other key it has read none of them.
+        // If the collection is the only loaded key, none of its chunks is loaded.
         guard values.count > 1 else { return texts }
         for name in value?.pieceNames ?? [] {
             guard let piece = values[LongList.key(of: name, in: key)] else { continue }
@@ -166,13 +170,14 @@ package struct Workspace: Sendable {
         return texts
     }
 
-    /// A collection in pieces as one value.
+    /// Returns a chunked collection as one parsed value.
     private mutating func whole(
         _ value: StoredValue, of key: Key
     ) throws(OperationError) -> StoredValue? {
         let bytes = value.bytesInAll
         guard bytes <= LongList.mostAtOnce else {
-            throw OperationError(text: "ERR the value is too long for this: \(bytes) bytes")
+            throw OperationError(text: "ERR the command would load \(bytes) bytes of the value, the limit is"
+                + " \(LongList.mostAtOnce)")
         }
         var value = value
         value.texts = texts(of: value, key)
@@ -185,7 +190,8 @@ package struct Workspace: Sendable {
         return whole
     }
 
-    /// As this program has left them.
+    /// Returns the keys that match a pattern, taking the transaction's own writes and deletions
+    /// into account.
     mutating func keys(matching pattern: [UInt8]) throws(OperationError) -> [Key] {
         guard let found = names[pattern] else {
             need = .names(pattern)
@@ -202,6 +208,6 @@ package struct Workspace: Sendable {
         return left + added.keys.sorted()
     }
 
-    /// As the clients of the database know it.
+    /// Returns a key's name as clients see it, without the database prefix.
     func name(of key: Key) -> [UInt8] { Database.name(of: key.bytes, in: database) ?? key.bytes }
 }

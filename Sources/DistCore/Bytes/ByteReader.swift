@@ -1,5 +1,5 @@
-/// Reads what `ByteWriter` writes. Total: whatever the bytes, it returns a value or nil, and it
-/// never reserves memory for a length that the input does not hold.
+/// Decodes the little-endian format of `ByteWriter`. Safe on untrusted input: every read returns a
+/// value or nil, and a length field never causes an allocation larger than the input.
 package struct ByteReader: Sendable {
     private let bytes: ArraySlice<UInt8>
     private var offset: Int

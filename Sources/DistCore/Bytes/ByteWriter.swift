@@ -1,5 +1,5 @@
-/// Appends little-endian numbers and length-prefixed bytes. Nothing here is generic: the calls
-/// cross module lines, where generics cost tens of nanoseconds each.
+/// Encodes little-endian integers and length-prefixed byte strings into a buffer. The methods are
+/// not generic, because a generic call across modules costs tens of nanoseconds.
 package struct ByteWriter: Sendable {
     package private(set) var bytes: [UInt8]
 
@@ -31,16 +31,16 @@ package struct ByteWriter: Sendable {
         bytes.append(contentsOf: repeatElement(0, count: count))
     }
 
-    /// At most 255 bytes, after their count.
+    /// Writes a one-byte length followed by the bytes (at most 255).
     package mutating func write(short blob: [UInt8]) {
-        precondition(blob.count <= 255, "\(blob.count) bytes in a short field")
+        precondition(blob.count <= 255, "field is \(blob.count) bytes, the limit is 255")
         write(UInt8(blob.count))
         write(raw: blob)
     }
 
-    /// At most 65,535 bytes, after their count.
+    /// Writes a two-byte length followed by the bytes (at most 65,535).
     package mutating func write(medium blob: [UInt8]) {
-        precondition(blob.count <= 65_535, "\(blob.count) bytes in a medium field")
+        precondition(blob.count <= 65_535, "field is \(blob.count) bytes, the limit is 65535")
         write(UInt16(blob.count))
         write(raw: blob)
     }

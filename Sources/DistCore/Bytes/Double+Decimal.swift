@@ -1,6 +1,6 @@
 extension Double {
-    /// The shortest digits that mean this number, without an exponent, as Redis writes the sums of
-    /// INCRBYFLOAT.
+    /// The shortest decimal text that round-trips, without an exponent, as Redis formats the result
+    /// of INCRBYFLOAT.
     package var decimal: String {
         guard isFinite else { return self < 0 ? "-inf" : "inf" }
         let text = description
@@ -16,7 +16,8 @@ extension Double {
         return sign + digits.prefix(point) + "." + digits.dropFirst(point)
     }
 
-    /// The number as text, with an exponent where that is shorter, as Redis writes scores.
+    /// The number as text, with an exponent where that is shorter, as Redis formats sorted set
+    /// scores.
     package var shortest: String {
         guard isFinite, magnitude > 0 else { return decimal }
         let (digits, point) = parts
@@ -28,8 +29,8 @@ extension Double {
             + "e" + (exponent < 0 ? "-" : "+") + String(exponent.magnitude)
     }
 
-    /// The digits of a finite, nonzero number without leading and trailing zeroes, and how many
-    /// digits come before the decimal point.
+    /// The significant digits of a finite, nonzero number, and the position of the decimal point
+    /// relative to the first digit.
     private var parts: (digits: String, point: Int) {
         let text = magnitude.description
         let mark = text.firstIndex(of: "e") ?? text.endIndex

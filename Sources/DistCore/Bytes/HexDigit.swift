@@ -1,4 +1,4 @@
-/// The value of one hexadecimal digit.
+/// Returns the value of an ASCII hexadecimal digit, or nil for any other byte.
 package func hexDigit(_ byte: UInt8) -> UInt8? {
     switch byte {
     case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")

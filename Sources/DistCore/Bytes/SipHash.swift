@@ -1,6 +1,7 @@
-/// SipHash-2-4 with 128 bits of output (Aumasson and Bernstein, 2012): nobody who lacks the key can
-/// make the hash of bytes that he chose.
+/// SipHash-2-4 with 128-bit output (Aumasson and Bernstein, 2012): a keyed hash that an attacker
+/// cannot forge without the key.
 package struct SipHash {
+    /// A 128-bit secret key.
     package struct Key: Hashable, Sendable {
         package let low: UInt64
         package let high: UInt64
@@ -23,7 +24,8 @@ package struct SipHash {
         v3 = key.high ^ 0x7465_6462_7974_6573
     }
 
-    /// The two halves of the hash; its bytes are theirs, least significant first.
+    /// Returns the 128-bit hash as two words. Its byte form is `low` then `high`, each
+    /// little-endian.
     package static func hash(_ bytes: [UInt8], _ key: Key) -> (low: UInt64, high: UInt64) {
         var state = SipHash(key)
         var word: UInt64 = 0

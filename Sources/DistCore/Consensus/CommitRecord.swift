@@ -1,14 +1,15 @@
-/// All that a program is going to write, kept under a key of its own before the first of its keys
-/// is written (docs/decisions/0037). From then on the program has taken effect: whoever finds the
-/// record writes what is in it.
+/// The complete write set of a transaction, stored under its own key before any of the
+/// transaction's keys is written (decision 0037). Storing it is the commit point: any node that
+/// finds the record applies its writes.
 package struct CommitRecord: Hashable, Sendable {
-    /// Names one attempt of one program, and says where its commit record lies.
+    /// Identifies one attempt of a transaction, and determines the key of its commit record.
     package struct ID: Hashable, Sendable {
-        /// That of one of the program's keys, so that the same owners have both.
+        /// The partition of one of the transaction's keys, so that the same owners store both.
         package let partition: Partition
-        /// Tells apart what one node has under way. The next program gets the same key.
+        /// Distinguishes the concurrent transactions of one node. Later transactions reuse the
+        /// index, and so the key.
         package let place: UInt32
-        /// The first ballot of the attempt: no other one has it.
+        /// The first ballot of the attempt, which is unique to it.
         package let ballot: Version
 
         package init(partition: Partition, place: UInt32, ballot: Version) {
@@ -22,7 +23,7 @@ package struct CommitRecord: Hashable, Sendable {
             return Key(Array("\(name)\(ballot.origin.hexadecimal)-\(place)".utf8))
         }
 
-        /// For each partition the least number that lies in it.
+        /// For each partition, the smallest number that maps to it as a hash tag.
         private static let tags: [Int] = {
             var tags = Array(repeating: -1, count: Partition.count)
             var (missing, number) = (Partition.count, 0)
@@ -38,14 +39,15 @@ package struct CommitRecord: Hashable, Sendable {
         }()
     }
 
-    /// In bytes: so much fits into one frame between nodes.
+    /// The maximum size in bytes, chosen to fit into one frame between nodes.
     package static let longest = 16 << 20
 
-    /// Long after every owner has found out. One that nobody has deleted goes then.
+    /// The time after which an undeleted commit record expires, long after every owner has learned
+    /// the outcome.
     package static let lifetime = Duration.seconds(24 * 3600)
 
     package let id: ID
-    /// Under the versions that they will have.
+    /// The records to write, with their final versions.
     package let records: [Record]
 
     package init(id: ID, records: [Record]) {
@@ -53,8 +55,8 @@ package struct CommitRecord: Hashable, Sendable {
         self.records = records
     }
 
-    /// 8 bytes of place and partition, the ballot, and the records in their stored form, each
-    /// behind its length in 4 bytes.
+    /// Encodes the partition and index (8 bytes), the ballot, and each record in its stored form,
+    /// prefixed by a 4-byte length.
     package func encoded() -> [UInt8] {
         let stored = records.map { $0.encoded() }
         var bytes = ByteWriter(capacity: stored.reduce(24) { $0 + $1.count + 4 })
@@ -88,10 +90,11 @@ package struct CommitRecord: Hashable, Sendable {
 }
 
 extension CommitRecord.ID {
-    /// Partition and place, as frames and commit records have them.
+    /// The partition (high 32 bits) and index (low 32 bits), as stored in frames and commit
+    /// records.
     package var word: UInt64 { UInt64(partition.number) << 32 | UInt64(place) }
 
-    /// Nil for numbers that name no partition.
+    /// Unpacks an ID. Returns nil if the partition number is out of range.
     package init?(word: UInt64, ballot: Version) {
         guard word >> 32 < Partition.count else { return nil }
         self.init(

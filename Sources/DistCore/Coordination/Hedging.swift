@@ -1,15 +1,16 @@
-/// How long answers of one peer usually take at most: an estimate of the 95th percentile that
-/// follows the latest hundred answers or so, without keeping them (R3).
+/// Streaming estimate of one peer's 95th-percentile reply latency, used as the delay before a
+/// hedged request (R3). It tracks roughly the last hundred replies without storing them.
 ///
-/// An answer that took longer raises it by a fifth, any other lowers it by a hundredth: it rests
-/// where one answer in twenty is longer.
+/// A slower reply raises the estimate by 21 % and any other reply lowers it by 1 %, so it converges
+/// where one reply in twenty is slower.
 package struct TailLatency: Hashable, Sendable {
-    /// The lowest estimate: timers are no finer, and an answer this fast needs no hedge.
+    /// Lower bound of the estimate: timers have no finer resolution, and a faster reply needs no
+    /// hedge.
     package static let floor = Duration.milliseconds(1)
     /// The bounds of the estimate, in nanoseconds.
     private static let range = floor.wholeNanoseconds...10_000_000_000
 
-    /// The estimate; 10 ms before much is known.
+    /// The current estimate, initially 10 ms.
     package private(set) var nanoseconds: Int64 = 10_000_000
 
     package init() {}
@@ -21,28 +22,28 @@ package struct TailLatency: Hashable, Sendable {
         nanoseconds = max(Self.range.lowerBound, nanoseconds - nanoseconds / 100)
     }
 
-    /// An answer has taken longer; how much longer is not known yet.
+    /// Raises the estimate for a reply that is slower than it. The reply need not have arrived yet.
     package mutating func exceeded() {
         nanoseconds = min(Self.range.upperBound, nanoseconds + nanoseconds * 21 / 100)
     }
 }
 
-/// How many reads, or parts of greps, may be asked of one more owner than they need: one in twenty
-/// in the long run, so that hedging cannot become the load that makes owners slow (R3, G2).
+/// Token bucket that limits hedged requests to 5 % of reads or grep sub-searches, so that hedging
+/// cannot itself overload the replicas (R3, G2).
 package struct HedgeBudget: Hashable, Sendable {
     private static let readsPerHedge = 20
-    /// Hedges that may come at once after a quiet time.
+    /// Maximum number of hedges in a burst.
     private static let burst = 10
 
-    /// In reads.
+    /// Available tokens. Each read adds one, and a hedge costs `readsPerHedge`.
     private var saved = Self.burst * Self.readsPerHedge
 
     package init() {}
 
-    /// A read was begun.
+    /// Adds the token for one started request.
     package mutating func earn() { saved = min(saved + 1, Self.burst * Self.readsPerHedge) }
 
-    /// False when there have been too many.
+    /// Takes the tokens for one hedge. Returns false if the budget is exhausted.
     package mutating func spend() -> Bool {
         guard saved >= Self.readsPerHedge else { return false }
         saved -= Self.readsPerHedge

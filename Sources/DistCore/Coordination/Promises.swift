@@ -1,35 +1,38 @@
-/// What one owner has promised to operations that are under way (C2): until the operation with the
-/// ballot has written, or a higher one has taken its place, no write comes in whose version lies
-/// below the ballot. So what the operation has read stays what it builds on.
+/// Paxos acceptor state of one replica: the ballot that it promised for each key in phase 1 (C2).
+/// The replica rejects writes with a version below the ballot until the proposer has written (phase
+/// 2) or a higher ballot takes over, so the value that the proposer read stays current.
 ///
-/// A promise is never forgotten while its operation may still write. When the operation seems to be
-/// given up, an owner writes the key once more as it is, which ends the promise like any other
-/// write (`overdue`). A program that writes several keys may have decided to do so: first its
-/// commit record must tell (docs/decisions/0037).
+/// A promise never expires while its proposer may still write. If the proposer appears to have
+/// failed (see `overdue`), an owner rewrites the key with its current value, which ends the promise
+/// like any other write. A promise held by a multi-key transaction is an intent: the transaction
+/// may have committed, so its commit record is consulted first (decision 0037).
 package struct Promises: Sendable {
+    /// The promise on one key.
     private struct Promise {
         let key: Key
         var ballot: Version
         let began: Instant
-        /// When it was named as overdue the last time.
+        /// When the promise was granted or last reported as overdue.
         var since: Instant
-        /// No higher ballot takes it over while nobody knows what the program has decided.
+        /// The transaction that holds the promise as an intent. No higher ballot can preempt it
+        /// while the transaction's outcome is unknown.
         var program: CommitRecord.ID?
-        /// Lower ballots that had the promise before. Their operations may still write when the one
-        /// that took their place does not, so what they have read must stay as well.
+        /// Lower ballots that held the promise earlier. Their proposers may still write if the
+        /// current one does not, so the values that they read must be protected too.
         var outbid: [Version] = []
-        /// Something came in that one of them has not read. It must not write any more.
+        /// A write arrived that a preempted proposer has not read, so that proposer must not write.
         var isSpoilt = false
 
-        /// The outbid ballots once a higher one takes over the promise; rarely more than two.
+        /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
+        /// more than two.
         var outbidByNext: [Version] { outbid.suffix(15) + [ballot] }
     }
 
-    /// More are refused, so that the table never grows past some megabytes.
+    /// Limit on open promises, which bounds the table to a few megabytes.
     private static let most = 1 << 16
 
     private var table: [KeyHash: Promise] = [:]
-    /// The highest ballot that ever had a promise, for each group of keys.
+    /// The highest ballot ever promised, per hash bucket of keys.
     private var highest: [HybridClock] = []
 
     private static let groups = 1 << 10
@@ -40,7 +43,7 @@ package struct Promises: Sendable {
 
     package var count: Int { table.count }
 
-    /// All that are open, by key, the highest ballot of each last.
+    /// All open promises, ordered by key and then by ascending ballot.
     package var all: [(key: Key, ballot: Version, program: CommitRecord.ID?)] {
         table.values.sorted { $0.key < $1.key }.flatMap { promise in
             promise.outbid.map { (promise.key, $0, nil) }
@@ -48,10 +51,11 @@ package struct Promises: Sendable {
         }
     }
 
-    /// The ballot below which nothing is taken for the key.
+    /// The ballot promised for the key, if any. Writes with a lower version are rejected.
     package func ballot(of hash: KeyHash) -> Version? { table[hash]?.ballot }
 
-    /// No operation above this version was promised the key. One of another key may count as well.
+    /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
+    /// so a promise on another key can make the result false.
     package func certainlyNone(above version: Version, of hash: KeyHash) -> Bool {
         highest.isEmpty || highest[Self.group(of: hash)] < version.clock
     }
@@ -68,8 +72,8 @@ package struct Promises: Sendable {
         highest[group] = max(highest[group], ballot.clock)
     }
 
-    /// False when a higher ballot has the promise already, when a program has it, or when there is
-    /// no room.
+    /// Handles a Paxos prepare by promising `ballot` for the key. Returns false if a higher ballot
+    /// is already promised, another transaction holds an intent on the key, or the table is full.
     package mutating func grant(
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for program: CommitRecord.ID? = nil,
         now: Instant
@@ -91,7 +95,7 @@ package struct Promises: Sendable {
         return true
     }
 
-    /// What an earlier life of the owner had promised, the latest of each key last.
+    /// Restores a promise persisted by a previous boot. Restore each key's promises oldest first.
     package mutating func restore(
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for program: CommitRecord.ID?, now: Instant
     ) {
@@ -101,7 +105,8 @@ package struct Promises: Sendable {
         noteHighest(ballot, of: hash)
     }
 
-    /// The program has decided nothing, and never will: its keys are like those of any operation.
+    /// Turns the intents of a transaction that can no longer commit into ordinary promises, which
+    /// are overdue at once.
     package mutating func free(from program: CommitRecord.ID) {
         for index in table.values.indices where table.values[index].program == program {
             table.values[index].program = nil
@@ -109,8 +114,8 @@ package struct Promises: Sendable {
         }
     }
 
-    /// Whether a program that began between these times may have decided something about the
-    /// partition that its owners do not hold yet.
+    /// Whether a transaction took an intent in the partition between the two times and still holds
+    /// it. Such a transaction may have committed writes that the owners do not have yet.
     package func isUndecided(
         _ partition: Partition, after earliest: Instant, before latest: Instant
     ) -> Bool {
@@ -121,12 +126,14 @@ package struct Promises: Sendable {
             }
     }
 
-    /// Below everything that programs may still write.
+    /// The lowest ballot held by a transaction: a lower bound on the versions that open
+    /// transactions may still write.
     package var lowestOfPrograms: HybridClock? {
         table.values.lazy.filter { $0.program != nil }.map(\.ballot.clock).min()
     }
 
-    /// The operation with this ballot has written, which ends earlier ones as well.
+    /// Ends the key's promises for `ballot` and all lower ballots, after that ballot's proposer has
+    /// written.
     package mutating func end(upTo ballot: Version, of hash: KeyHash) {
         guard let promise = table[hash] else { return }
         if promise.ballot <= ballot {
@@ -136,15 +143,17 @@ package struct Promises: Sendable {
         }
     }
 
-    /// An operation had this version brought here, which others have written before it.
+    /// Records that a proposer's read repair stored an older write here. If the version is below
+    /// the latest preempted ballot, that ballot's proposer has not read it and is invalidated.
     package mutating func took(_ version: Version, of hash: KeyHash) {
         if let earlier = table[hash]?.outbid.last, version < earlier {
             table[hash]?.isSpoilt = true
         }
     }
 
-    /// The operation with this ballot will never write. Others may, also one that it had outbid,
-    /// unless something came in that one has not read: then the key is soon written as it is.
+    /// Releases the promise of a proposer that will never write. The promise returns to the latest
+    /// preempted ballot, if any. If that ballot was invalidated, the promise becomes overdue
+    /// instead, so the key is soon rewritten with its current value.
     package mutating func release(_ ballot: Version, of hash: KeyHash) {
         guard let promise = table[hash] else { return }
         if promise.ballot != ballot {
@@ -160,8 +169,8 @@ package struct Promises: Sendable {
         }
     }
 
-    /// Everything is to go, so that no operation may build on what it has read: their writes wait,
-    /// and soon each key is written once more as it is now.
+    /// Preempts every promise for a flush, so that no proposer can write a result based on flushed
+    /// data. The promises become overdue, so each key is soon rewritten with its current state.
     package mutating func outbidAll() {
         for index in table.values.indices {
             table.values[index].ballot = table.values[index].ballot.changed(salt: 0)
@@ -175,8 +184,8 @@ package struct Promises: Sendable {
         if table.isEmpty, table.capacity > 512 { table = [:] }
     }
 
-    /// Keys whose promise is older than `time`, ascending, and programs that have such. Each is
-    /// named once until as much time has passed again.
+    /// Returns the keys (ascending) and the transactions whose promises were granted or last
+    /// reported at or before `time`. Reporting a promise resets its age.
     package mutating func overdue(
         since time: Instant, now: Instant
     ) -> (keys: [Key], programs: [CommitRecord.ID]) {

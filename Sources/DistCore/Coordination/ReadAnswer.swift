@@ -1,26 +1,29 @@
-/// What one owner knows of a key.
+/// One replica's reply to a read: the key's version and state, and optionally the record.
 package struct ReadAnswer: Hashable, Sendable {
-    /// Four kinds of nothing and one of something: they are never mixed up (section 5).
+    /// The state of the key on the replica. The four ways of having no value resolve differently
+    /// and must not be conflated.
     package enum State: UInt8, Sendable {
-        /// Never heard of it: beats nothing.
+        /// The replica has no record of the key. Any other state wins over this one.
         case absent = 0
         case value = 1
-        /// A value past its expiry, which counts as a tombstone of the same version.
+        /// A value past its expiry time, treated as a tombstone with the same version.
         case expired = 2
         case tombstone = 3
-        /// What there was up to this version may have been let go of for room: beats what is not
-        /// newer, for that may be stale, and deletes nothing (E1).
+        /// Values up to this version may have been evicted. This state wins over versions that are
+        /// not newer, since they may be stale, but it deletes nothing on other replicas (E1).
         case evicted = 4
     }
 
-    /// `.zero` when absent.
+    /// The version that the replica holds; `.zero` if the key is absent.
     package var version: Version
     package var state: State
-    /// The record whole, when it was asked for and there is one.
+    /// The full record, if it was requested and exists.
     package var record: Record?
-    /// The owner came back with less than it acknowledged and is not in sync yet (R5).
+    /// The replica restarted without some writes that it had acknowledged and is not in sync yet
+    /// (R5).
     package var isRecovering: Bool
-    /// When absent: all owners agreed on what is stamped up to here, so there it was deleted (T4).
+    /// For an absent key, the partition's stable point. All owners agreed on the data up to this
+    /// timestamp, so any version at or below it was deleted and its tombstone purged (T4).
     package private(set) var settled = HybridClock(rawValue: 0)
 
     package init(
@@ -48,7 +51,7 @@ package struct ReadAnswer: Hashable, Sendable {
             isRecovering: isRecovering)
     }
 
-    /// The answer of an owner that stores `record`.
+    /// Creates the reply of a replica that stores `record`.
     package init(
         _ record: Record, at time: WallTime, withValue: Bool = true, isRecovering: Bool = false
     ) {
@@ -59,13 +62,13 @@ package struct ReadAnswer: Hashable, Sendable {
             isRecovering: isRecovering)
     }
 
-    /// Nothing is left to fetch: the record is here, or its version says it all.
+    /// Whether the reply needs no further fetch: it carries the record, or the state has no value.
     package var isWhole: Bool { record != nil || state == .tombstone || !isRecord }
 
-    /// There is something to bring to owners that are behind.
+    /// Whether the replica stores a record (live, expired or tombstone) that read repair can copy.
     package var isRecord: Bool { state != .absent && state != .evicted }
 
-    /// What to merge into an owner that is behind; nil when the value was not fetched.
+    /// The record that read repair sends to stale replicas; nil if the value was not fetched.
     package func record(of key: Key) -> Record? {
         record ?? (state == .tombstone ? .tombstone(key, version) : nil)
     }

@@ -1,9 +1,11 @@
 extension ReadCoordinator {
-    /// The level was ONE, so an owner that was not asked may know better (R4).
+    /// Whether the read used level ONE, so that a replica that was not queried may hold a newer
+    /// version (R4).
     package var mayBeStale: Bool { level == .one && owners.count > 1 }
 
-    /// After the end: owners known to hold less than the newest version that is here whole. Send it
-    /// to them behind the reply (R2). Late answers still add to it.
+    /// Asynchronous read repair for a finished read: the newest complete reply and the replicas
+    /// known to hold an older version (R2). The caller sends it after replying to the client. Late
+    /// replies can add replicas.
     package var repairs: (answer: ReadAnswer, owners: [NodeID])? {
         guard phase == .finished, let best, best.isRecord, best.version.clock > settled
         else { return nil }
@@ -14,12 +16,13 @@ extension ReadCoordinator {
         return behind.isEmpty ? nil : (best, behind.map { owners[$0] })
     }
 
-    /// The newest version that any owner showed; `.zero` when none did.
+    /// The highest version that any replica reported; `.zero` if none did.
     package var highest: Version { views.reduce(.zero) { max($0, $1.answer?.version ?? .zero) } }
 
     var needed: Int { level.required(of: owners.count) }
 
-    /// Answers that count: one per owner, and none of an owner in recovery (R5).
+    /// Number of replies that count towards the level: one per replica, excluding recovering
+    /// replicas (R5).
     private var counted: Int { views.count { $0.counts } }
 
     mutating func decision() -> Step {
@@ -31,7 +34,7 @@ extension ReadCoordinator {
         }
     }
 
-    /// Replaces owners that failed or are recovering by those not asked yet.
+    /// Queries further replicas in place of those that failed or are recovering.
     private mutating func askFurther() -> Step {
         let pending = views.count { $0.answer == nil && $0.awaits != .nothing }
         let shortage = needed - counted - pending
@@ -46,8 +49,9 @@ extension ReadCoordinator {
             })
     }
 
-    /// What is stamped up to here was deleted: all owners agreed on it, and one of them that is in
-    /// sync holds nothing (T4). An owner that has just lost its memory may show it once more.
+    /// The highest stable point reported by an in-sync replica that lacks the key. Versions at or
+    /// below it were deleted and their tombstones purged (T4), although a replica that has just
+    /// lost its data may still report one.
     private var settled: HybridClock {
         var settled = HybridClock(rawValue: 0)
         for view in views where view.counts {
@@ -56,14 +60,14 @@ extension ReadCoordinator {
         return settled
     }
 
-    /// Nobody has shown the version that the reader knows of, or knows that it was deleted.
+    /// Whether no replica has yet reported the version `atLeast`, a newer one, or its deletion.
     private var isBehind: Bool {
         atLeast > .zero && !views.contains { $0.holds(atLeast: atLeast) }
             && atLeast.clock > settled
     }
 
-    /// Asks all that are left, in the hope that one of them holds what the reader knows of. When
-    /// no owner holds anything it is gone, and that is the answer; anything older would be none.
+    /// Queries all remaining replicas for the version `atLeast`. If no replica holds a record, the
+    /// key is reported as gone. If only older versions exist, the read fails as stale.
     private mutating func askOn() -> Step {
         let next = views.indices.filter { !views[$0].wasAsked }
         if !next.isEmpty { return .ask(next.map { ask($0, wantsValue: true) }) }
@@ -72,7 +76,8 @@ extension ReadCoordinator {
         return isGone ? resolve() : finish(.failed(shortfall(.stale)))
     }
 
-    /// Enough owners answered: find the newest version, get it whole, spread it, answer it.
+    /// Resolves a read that has enough replies: picks the newest version, fetches its value if
+    /// necessary, repairs stale replicas and returns the result.
     private mutating func resolve() -> Step {
         let highest = highest
         if highest.clock <= settled { return finish(.absent) }
@@ -87,16 +92,16 @@ extension ReadCoordinator {
         return writeBack(best, to: stale)
     }
 
-    /// From the preferred owner among those that hold it.
+    /// Requests the value from the most preferred replica that holds `version`.
     private mutating func fetch(_ version: Version) -> Step {
         let holders = views.indices.filter { views[$0].answer?.version == version }
         if holders.contains(where: { views[$0].awaits == .value }) { return .wait }
         return .ask([ask(holders[0], wantsValue: true)])
     }
 
-    /// The answer waits until as many owners held the version as the level needs, because then
-    /// every later read meets one of them, and its writer never stamps it anew. One that recovers
-    /// does not count.
+    /// Decides the next step of blocking read repair. The read finishes only when enough in-sync
+    /// replicas for its level have held the version. Every later quorum read then intersects them,
+    /// and the writer can no longer retry the write under a new version.
     private mutating func writeBackDecision(_ answer: ReadAnswer) -> Step {
         let version = answer.version
         let holders = views.count {
@@ -136,7 +141,8 @@ extension ReadCoordinator {
         return .unavailable
     }
 
-    /// Reads change nothing that was not written before, so their failures are always definite.
+    /// Describes the failed read. A read never introduces new data, so its failure is always
+    /// definite.
     func shortfall(_ code: Failure.Code) -> Shortfall {
         let isLate: (View) -> Bool = { view in
             if case .writingBack(let answer) = phase {
@@ -153,10 +159,11 @@ extension ReadCoordinator {
 }
 
 extension ReadCoordinator.View {
-    /// The owner failed or is recovering.
+    /// Whether the replica failed or is recovering.
     var isUnusable: Bool { silence != nil || answer?.isRecovering ?? false }
 
-    /// The version was not written back to it, and may be.
+    /// Whether the replica is a candidate for read repair: it lacks `version`, has not failed, and
+    /// has not been sent a repair.
     func mayTake(_ version: Version) -> Bool {
         writeBack == .none && answer?.version != version && silence == nil
     }

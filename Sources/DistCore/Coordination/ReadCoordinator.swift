@@ -1,10 +1,12 @@
-/// The tally of one read. It asks one owner for the value and the others for versions (R1), fetches
-/// the newest when they differ, and writes it back before it answers at QUORUM and ALL (R2), so
-/// reads never go back in time.
+/// State machine for one Dynamo-style quorum read (compare `riak_kv_get_core`). It requests the
+/// value from one replica and only versions from the others (R1), and fetches the newest value if
+/// they differ. At QUORUM and ALL it completes read repair before replying (R2), so reads are
+/// monotonic.
 package struct ReadCoordinator: Sendable {
+    /// A read request to send to one replica.
     package struct Ask: Hashable, Sendable {
         package let owner: NodeID
-        /// The record whole; otherwise its version and state.
+        /// True to request the full record, false for only its version and state.
         package let wantsValue: Bool
 
         package init(owner: NodeID, wantsValue: Bool) {
@@ -13,7 +15,7 @@ package struct ReadCoordinator: Sendable {
         }
     }
 
-    /// Why an owner gave no answer.
+    /// The reason that a replica returned no result.
     package enum Silence: Hashable, Sendable {
         case unreachable
         case overloaded
@@ -21,26 +23,28 @@ package struct ReadCoordinator: Sendable {
         case refused(Failure.Code)
     }
 
+    /// The action that the caller must take next.
     package enum Step: Hashable, Sendable {
         case wait
         case ask([Ask])
-        /// Merge this answer's record into these owners, and report each with `wroteBack` or
-        /// `writeBackFailed`.
+        /// Send the reply's record to these replicas, and report each result with
+        /// `repairCompleted`.
         case writeBack(ReadAnswer, to: [NodeID])
         case finish(Outcome)
     }
 
+    /// The final result of the read.
     package enum Outcome: Hashable, Sendable {
         case value(Record)
         case absent
         case tombstone(Version)
         case expired(Version)
-        /// Nothing, and an owner let go of what there was up to this version: others may still hold
-        /// it for a moment.
+        /// The key has no value: a replica evicted data up to this version. Other replicas may
+        /// still hold it briefly.
         case evicted(Version)
         case failed(Shortfall)
 
-        /// What there is or was; nil when that is not known.
+        /// The version of the value, tombstone or expired value; nil for other outcomes.
         package var version: Version? {
             switch self {
             case .value(let record): record.version
@@ -50,20 +54,19 @@ package struct ReadCoordinator: Sendable {
         }
     }
 
-    /// Preferred owner first.
+    /// The key's preference list: its owners, most preferred first.
     package let owners: [NodeID]
     package let level: Consistency
-    /// The reader has seen this version, or knows that it was written: what is older is no answer
-    /// (R4).
+    /// The minimum acceptable version, which the client has already read or written (R4).
     package let atLeast: Version
-    /// The highest epoch that an owner refused with (P4).
+    /// The highest topology epoch in a `notOwner` rejection (P4).
     package private(set) var highestEpoch: UInt64?
-    /// The newest answer that came with its record, or that needs none.
+    /// The newest reply that carries its record or needs none.
     var best: ReadAnswer?
     var views: [View]
     var phase = Phase.gathering
 
-    /// What is known about one owner.
+    /// The progress of this read at one replica.
     struct View {
         var wasAsked = false
         var awaits = Awaited.nothing
@@ -72,14 +75,17 @@ package struct ReadCoordinator: Sendable {
         var writeBack = WriteBack.none
     }
 
+    /// The kind of reply that is outstanding from a replica.
     enum Awaited {
         case nothing, version, value
     }
 
+    /// The progress of read repair at one replica.
     enum WriteBack {
         case none, waiting, done, failed
     }
 
+    /// The stage of the read: collecting replies, blocking read repair, or finished.
     enum Phase: Equatable {
         case gathering
         case writingBack(ReadAnswer)
@@ -93,7 +99,7 @@ package struct ReadCoordinator: Sendable {
         views = Array(repeating: View(), count: owners.count)
     }
 
-    /// The first questions: as many as the level needs.
+    /// Returns the initial requests, one for each reply that the consistency level needs.
     package mutating func start() -> [Ask] {
         (0..<min(needed, owners.count)).map { ask($0, wantsValue: $0 == 0) }
     }
@@ -104,32 +110,33 @@ package struct ReadCoordinator: Sendable {
         return decision()
     }
 
-    /// The owner gives no answer.
+    /// Handles a replica's failure to return a result.
     package mutating func receive(_ silence: Silence, from owner: NodeID) -> Step {
         if case .notOwner(let epoch) = silence { highestEpoch = max(epoch, highestEpoch ?? 0) }
         guard let index = owners.firstIndex(of: owner), views[index].awaits != .nothing
         else { return .wait }
-        // A holder that fails before it gave the value is left out whole: the quorum must stand
-        // without it, and then whatever was acknowledged is among the answers of the others.
+        // Discard the version of a replica that fails before sending its value. The quorum must
+        // then be reached without it, so the other replies include every acknowledged write.
         views[index].awaits = .nothing
         views[index].answer = nil
         views[index].silence = silence
         return decision()
     }
 
-    /// What became of a record that was written back.
+    /// The result of sending read repair to one replica.
     package enum WrittenBack: Hashable, Sendable {
-        /// The owner holds it, or held it until something newer came.
+        /// The replica holds the version, or held it until a newer one arrived.
         case held
-        /// The owner never held the record, because it has this newer version.
+        /// The replica never held the version, because it has this newer one.
         case overtaken(Version)
-        /// The owner has promised the key to a later operation than the one that reads.
+        /// The replica has promised the key to a higher Paxos ballot than the reading proposer's.
         case promised
         case failed
     }
 
-    /// Only owners that held the version count. One that has something newer may have had that
-    /// before, and then the version is none that a read may return (W2).
+    /// Handles the result of a read repair. Only replicas that held the version count towards the
+    /// level. A replica with a newer version may have had it first, in which case the read must not
+    /// return the older one (W2) and resumes collecting replies.
     package mutating func wroteBack(
         _ version: Version, to owner: NodeID, _ result: WrittenBack
     ) -> Step {
@@ -149,17 +156,18 @@ package struct ReadCoordinator: Sendable {
         return decision()
     }
 
-    /// Answers are awaited, and there is an owner that was not asked.
+    /// Whether the read is still collecting replies and has a replica left to query.
     package var canHedge: Bool { phase == .gathering && views.contains { !$0.wasAsked } }
 
-    /// The next owner to ask because a reply is late (R3); nil when all were asked.
+    /// Returns a hedged request to the next replica when a reply is late (R3); nil if all replicas
+    /// were queried.
     package mutating func hedge() -> Ask? {
         guard phase == .gathering, let index = views.firstIndex(where: { !$0.wasAsked })
         else { return nil }
         return ask(index, wantsValue: best == nil)
     }
 
-    /// An owner says nothing of what was written back to it: the next one gets that as well.
+    /// Sends the read repair to one more replica when an acknowledgement is late.
     package mutating func spread() -> Step {
         guard case .writingBack(let answer) = phase,
             let index = views.firstIndex(where: { $0.mayTake(answer.version) })
@@ -167,16 +175,15 @@ package struct ReadCoordinator: Sendable {
         return writeBack(answer, to: [index])
     }
 
-    /// An owner has refused, because another operation has its promise, and the one that could
-    /// stand in for it has been silent for a while: the operation that reads gives way, and begins
-    /// anew.
+    /// Fails the read with a conflict if a replica rejected it because of a promise to another
+    /// ballot. Called when the substitute replica is slow to reply, so that the proposer can retry.
     package mutating func giveWay() -> Step {
         guard phase == .gathering, views.contains(where: { $0.silence == .refused(.conflict) })
         else { return .wait }
         return finish(.failed(shortfall(.conflict)))
     }
 
-    /// The time is up.
+    /// Fails an unfinished read because its deadline has passed.
     package mutating func expire() -> Step {
         phase == .finished ? .wait : finish(.failed(shortfall(.timedOut)))
     }
@@ -195,11 +202,11 @@ package struct ReadCoordinator: Sendable {
     private mutating func learn(_ answer: ReadAnswer, at index: Int) {
         if answer.isWhole, best.map({ answer.version > $0.version }) ?? true { best = answer }
         if let known = views[index].answer {
-            // A repeated version is not the value that is awaited.
+            // Ignore a duplicate version-only reply while the value is outstanding.
             if views[index].awaits == .value, !answer.isWhole, answer.version == known.version {
                 return
             }
-            // Late and overtaken: only what was asked for may lower what is known.
+            // Ignore a late, older reply: only a requested reply may lower the known version.
             if views[index].awaits == .nothing, answer.version < known.version { return }
         }
         let wasRecovering = views[index].answer?.isRecovering ?? false

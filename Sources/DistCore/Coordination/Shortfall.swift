@@ -1,20 +1,23 @@
-/// Why an operation did not reach its level, and what is certain about it (W4, W5).
+/// Describes why a read or write did not reach its consistency level, and whether it may have been
+/// applied (W4, W5).
 package struct Shortfall: Hashable, Sendable {
     package var code: Failure.Code
     package var level: Consistency
-    /// Owners that answered well, of `needed`, of `owners` in all.
+    /// Number of replicas that replied successfully. The level requires `needed` of the `owners`
+    /// replicas.
     package var reached: Int
     package var needed: Int
     package var owners: Int
-    /// The owners that are missing, in order of preference.
+    /// The replicas that did not reply successfully, in order of preference.
     package var missing: [NodeID]
-    /// Nothing happened and nothing will.
+    /// True if the operation was not applied and never will be.
     package var isDefinite: Bool
-    /// The version of a write that may have happened: retrying with it is idempotent.
+    /// The version of a write that may have been applied. A retry with this version is idempotent.
     package var version: Version?
-    /// The highest epoch that an owner refused with: fetch it before trying again (P4).
+    /// The highest topology epoch with which a replica rejected the request. Fetch that topology
+    /// before retrying (P4).
     package var epoch: UInt64?
-    /// The missing owners that were reachable but out of memory.
+    /// The replicas in `missing` that were reachable but out of memory or disk space.
     package var full: [NodeID]
 
     package init(
@@ -34,7 +37,8 @@ package struct Shortfall: Hashable, Sendable {
         self.epoch = epoch
     }
 
-    /// Nil when enough owners are live for the level; otherwise ask nobody and answer this (W5).
+    /// Returns a failure if too few replicas are live for `level`, otherwise nil. The coordinator
+    /// then fails the request without sending anything (W5).
     package static func ifAny(
         owners: [NodeID], level: Consistency, isLive: (NodeID) -> Bool
     ) -> Shortfall? {
@@ -47,7 +51,8 @@ package struct Shortfall: Hashable, Sendable {
             missing: missing, isDefinite: true)
     }
 
-    /// As a client sees it, with the names of the missing owners.
+    /// Converts this to the failure that clients see. `name` supplies the display names of the
+    /// missing replicas.
     package func failure(naming name: (NodeID) -> String = \.short) -> Failure {
         let cause = cause(naming: name)
         if code == .stale { return Failure(code, cause) }
@@ -81,6 +86,6 @@ package struct Shortfall: Hashable, Sendable {
 }
 
 extension Consistency {
-    /// As `needed(of:)`, but nobody's answer is never enough.
+    /// Like `needed(of:)`, but at least 1, so that zero replies never satisfy a level.
     package func required(of owners: Int) -> Int { max(1, needed(of: owners)) }
 }

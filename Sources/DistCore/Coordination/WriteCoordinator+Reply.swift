@@ -1,8 +1,8 @@
 extension WriteCoordinator.Reply {
-    /// The owner holds the version, or held it.
+    /// Whether the replica holds or has held the version.
     var isAck: Bool { self == .accepted || self == .held }
 
-    /// The owner holds a higher version.
+    /// Whether the replica holds a higher version.
     var isAbove: Bool {
         switch self {
         case .superseded, .forgotten: true
@@ -10,8 +10,9 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// The owner holds a newer plain write, which this version may have preceded. An operation's
-    /// write does not count: it read what came before, and that was not this version.
+    /// Whether the replica holds a newer plain write, which this write can be ordered before. A
+    /// write by an atomic command does not qualify, because the command read a predecessor other
+    /// than this version.
     var isNewer: Bool {
         switch self {
         case .superseded(let version), .forgotten(let version): !version.isOperation
@@ -19,7 +20,7 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// The owner never held the version and never will.
+    /// Whether the replica never held the version and never will.
     var neverHeld: Bool {
         switch self {
         case .superseded: true
@@ -28,12 +29,13 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// The owner holds the write of an operation that may or may not have seen this version.
+    /// Whether the replica holds the result of an atomic command that may or may not have read this
+    /// version.
     var isUncertain: Bool {
         if case .forgotten(let version) = self { version.isOperation } else { false }
     }
 
-    /// The version to get above before this owner accepts.
+    /// The version that a retry must exceed for this replica to accept it.
     var obstacle: Version? {
         switch self {
         case .superseded(let version), .forgotten(let version): version
@@ -44,7 +46,7 @@ extension WriteCoordinator.Reply {
 
     var mayTakeLater: Bool { if case .notOwner = self { false } else { isFailure } }
 
-    /// The owner neither took the version nor has a better one.
+    /// Whether the replica failed: it neither accepted the version nor rejected it as too old.
     var isFailure: Bool {
         switch self {
         case .overloaded, .promised, .refused, .unreachable, .lost, .notOwner: true
@@ -52,9 +54,9 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// Whether this reply tells more than the one before. An ack is final; anything else may still
-    /// turn into one, because replies overtake one another and a message may be sent again. Silence
-    /// takes no answer back.
+    /// Whether this reply overrides an earlier one from the same replica. `accepted` is final.
+    /// Other replies can still change, because messages are reordered and retransmitted. A delivery
+    /// failure never overrides a conclusive reply.
     func replaces(_ earlier: Self?) -> Bool {
         switch (earlier, self) {
         case (nil, _): true

@@ -1,64 +1,73 @@
-/// The tally of one write to the owners of its key. It answers "what now?" after every reply and
-/// goes on counting after the end, because late replies decide what must be sent again.
+/// State machine for one Dynamo-style quorum write (compare `riak_kv_put_core`). It returns the
+/// next step after each reply. It keeps recording replies after it has finished, because late
+/// replies determine which replicas need a retransmission or a hint.
 ///
-/// A write takes effect once (docs/decisions/0030): it is stamped anew only when so many owners
-/// never held the first version, and never will, that no read can have returned it.
+/// A write is applied at most once (decision 0030). It is retried under a new version only when so
+/// many replicas have definitely rejected the first version that no read can have returned it.
 package struct WriteCoordinator: Sendable {
-    /// What one owner said, or what is known about why it says nothing.
+    /// A replica's reply to the write, or the reason that there is no reply.
     package enum Reply: Hashable, Sendable {
-        /// The owner holds the version now, or held it before something newer came: it took part
-        /// (W1).
+        /// The replica holds the version, or held it until a newer one arrived. This is an
+        /// acknowledgement (W1).
         case accepted
-        /// The owner holds the version now, but is recovering (R5): it may have lost a higher one
-        /// that was acknowledged. Good for ONE; a quorum that orders writes needs owners who know
-        /// (W2).
+        /// The replica stored the version but is recovering (R5), so it may have lost a higher
+        /// acknowledged version. This counts at level ONE only: a quorum orders writes and needs
+        /// in-sync replicas (W2).
         case held
-        /// The owner holds a higher version, and never held this one.
+        /// The replica holds a higher version and never held this one.
         case superseded(Version)
-        /// The owner holds a higher version, and no longer knows whether it held this one before.
+        /// The replica holds a higher version and no longer knows whether it held this one earlier.
         case forgotten(Version)
-        /// The version is at or below its fence (T2). `isNew`: it was never held.
+        /// The version is at or below the replica's purge horizon (T2). `wasNeverHeld` is true if
+        /// the replica certainly never held it.
         case fenced(HybridClock, isNew: Bool)
         case notOwner(epoch: UInt64)
         case overloaded
-        /// The owner has promised an operation to accept nothing older than its write (C2). Ask
-        /// again soon: the owner can say more once the operation is over.
+        /// The replica has promised the key to a higher Paxos ballot (C2). Retry soon: the replica
+        /// can give a conclusive reply once that atomic command has finished.
         case promised
-        /// The owner refused for its own reason and stored nothing. `conflict`: one of the
-        /// operations that have made the record is done anew, and the version never was here (C6).
+        /// The replica rejected the write and stored nothing. The code `conflict` means that an
+        /// atomic command that produced the record is being retried, and that the replica never
+        /// held the version (C6).
         case refused(Failure.Code)
-        /// The message certainly never reached it.
+        /// The request definitely did not reach the replica.
         case unreachable
-        /// The message left, and no answer will come any more.
+        /// The request was sent, but no reply will arrive. The replica may have applied it.
         case lost
     }
 
+    /// The action that the caller must take next.
     package enum Step: Hashable, Sendable {
         case wait
-        /// Merge it into this node's own store, which was kept for last, and report the answer.
+        /// Apply the deferred write to the local replica and report its reply.
         case store
-        /// Stamp a version above this one, call `restarted`, and send it to every owner (W2).
+        /// Assign a version above this one, call `startAttempt`, and send the write to every owner
+        /// again (W2).
         case restamp(above: Version)
         case finish(Outcome)
     }
 
+    /// The final result of the write.
     package enum Outcome: Hashable, Sendable {
-        /// The level is reached. `acks` owners hold the version, or what was written over it.
+        /// The consistency level was reached. `acks` replicas hold the version or one that
+        /// overwrote it.
         case written(Version, acks: Int)
-        /// An earlier version was to be written once more, and an owner stores this newer one.
-        /// `isDefinite`: no quorum ever held the earlier one, and none will: write it anew.
+        /// The write reused an existing version, and a replica holds this newer one. If
+        /// `isDefinite`, no quorum ever held or will hold the reused version, so the caller can
+        /// safely write again under a new one.
         case conflict(Version, isDefinite: Bool)
         case failed(Shortfall)
     }
 
-    /// What the way in which a version was chosen tells about higher ones.
+    /// How the write's version was chosen, which determines how to interpret higher versions on
+    /// replicas.
     package enum Stamp: Hashable, Sendable {
-        /// By this node's clock alone: something that was written before may lie above it.
+        /// Taken from the local clock alone, so an earlier write may have a higher version.
         case clock
-        /// Above all that a majority of the owners held when the write had begun: what lies above
-        /// it was written at the same time or later, so the write is done and overwritten.
+        /// Chosen above every version that a majority of the owners held when the write began. Any
+        /// higher version is concurrent or later, so the write counts as applied and overwritten.
         case majority
-        /// A version that exists already, brought once more. It is never stamped anew.
+        /// An existing version that is being sent again. It is never replaced by a new version.
         case again
     }
 
@@ -68,29 +77,34 @@ package struct WriteCoordinator: Sendable {
     package private(set) var version: Version
     package private(set) var stamp: Stamp
     package private(set) var attempts = 1
-    /// The highest epoch that an owner refused with (P4).
+    /// The highest topology epoch in a `notOwner` rejection (P4).
     package private(set) var highestEpoch: UInt64?
-    /// What each owner said to the current attempt; nil while nothing is known.
+    /// Each owner's reply to the current attempt; nil while it is outstanding.
     private var replies: [Reply?]
     private var phase = Phase.open
-    /// The owner that is this node itself, while it has not merged the version. It does so last:
-    /// what all others refuse leaves no trace, and a write that must be stamped anew never was
-    /// where a read could find it.
+    /// Index of this node in `owners` while its local write is deferred. The local replica is
+    /// written last, so that a write that all peers reject leaves no trace, and no read finds a
+    /// version that is later replaced by a retry.
     private var keptBack: Int?
-    /// An owner may hold the version of this attempt or of an earlier one: sticky (W4).
+    /// Whether any replica may hold the version of this or an earlier attempt (W4).
     private var mayHaveLanded = false
-    /// An owner was sent this attempt more than once, so its answer may not be its last.
+    /// Whether this attempt was sent to a replica more than once, so that a rejection may not be
+    /// final.
     private var wasRepeated = false
-    /// The caller was told that nothing was written, so nothing may be sent any more.
+    /// Whether the caller was given a conflict or a definite failure. Nothing may be sent after
+    /// that.
     private var isAbandoned = false
-    /// What a majority holds above the version, while owners that recovered are asked once more.
+    /// The higher version that a quorum read returned, saved while recovering replicas are queried
+    /// again.
     private var overtaking: Version?
 
+    /// The stage of the write: collecting replies, waiting for a new version, or finished.
     private enum Phase {
         case open, restamping, finished
     }
 
-    /// The write goes to all owners at once, but to `last` only after a `store`.
+    /// Starts a write that is sent to all owners at once, except `deferredLocal`, which is written
+    /// only at the `storeLocally` step.
     package init(
         owners: [NodeID], level: Consistency, version: Version, stamp: Stamp = .clock,
         last: NodeID? = nil
@@ -103,7 +117,8 @@ package struct WriteCoordinator: Sendable {
         replies = Array(repeating: nil, count: owners.count)
     }
 
-    /// A write that is under way already: some owners have accepted it, and nobody has refused.
+    /// Takes over a write that is already in flight, which `holders` have accepted and no replica
+    /// has rejected.
     package init(
         owners: [NodeID], level: Consistency, version: Version, holders: [NodeID], last: NodeID?,
         isFinished: Bool
@@ -116,8 +131,8 @@ package struct WriteCoordinator: Sendable {
         if isFinished { phase = .finished }
     }
 
-    /// Counts a reply to the attempt that carried `attempt`. Replies of strangers, of earlier
-    /// attempts and repeated ones change no count.
+    /// Handles a reply to the attempt with version `attempt`. Replies from non-owners, replies to
+    /// earlier attempts and duplicates are not counted.
     package mutating func receive(_ reply: Reply, from owner: NodeID, attempt: Version) -> Step {
         guard let index = owners.firstIndex(of: owner) else { return .wait }
         if case .notOwner(let epoch) = reply { highestEpoch = max(epoch, highestEpoch ?? 0) }
@@ -128,9 +143,9 @@ package struct WriteCoordinator: Sendable {
         return decision()
     }
 
-    /// Some owner holds something newer, and this version, which is never stamped anew, cannot have
-    /// been with a quorum: too few owners have it or may get it from one that does, or those that
-    /// do recover. What a majority holds now tells how it ends: look there, and call `found`.
+    /// Whether a quorum read must decide the outcome; pass its result to `receiveQuorumRead`. This
+    /// applies to an existing version that a replica has superseded and that cannot have reached a
+    /// quorum, because too few in-sync replicas hold it or could still receive it.
     package var isOpposed: Bool {
         guard phase == .open, stamp == .again, owners.count > 1, hasObstacle else { return false }
         return isNowhereElse
@@ -140,16 +155,17 @@ package struct WriteCoordinator: Sendable {
             } < majority
     }
 
-    /// No owner but this node itself may hold the version.
+    /// Whether no replica other than the deferred local one can hold the version.
     private var isNowhereElse: Bool {
         !replies.indices.contains { $0 != keptBack && mayYetHold(replies[$0]) }
     }
 
-    /// A read at QUORUM has returned this version of the key. This node's own store, if the version
-    /// is kept back from it, has never held it.
+    /// Handles the version that a QUORUM read of the key returned. If the local write is still
+    /// deferred, the local replica must never have held this write's version.
     ///
-    /// One that recovers may have counted since it said so, and somebody may have read the version
-    /// there. Then the step is to wait: ask those that are `missing` once more.
+    /// A recovering replica may have become in sync since it replied, and a client may have read
+    /// the version there. In that case the step is `wait`, and the caller sends the write to the
+    /// `missing` owners again.
     package mutating func found(_ current: Version) -> Step {
         guard isOpposed, current >= version else { return .wait }
         guard current > version else { return finish(.written(version, acks: majority)) }
@@ -161,7 +177,7 @@ package struct WriteCoordinator: Sendable {
         return .wait
     }
 
-    /// The newest version that an owner is known to hold instead.
+    /// The highest version with which a replica superseded this write; `.zero` if there is none.
     package var newest: Version {
         replies.reduce(.zero) { newest, reply in
             guard case .superseded(let version)? = reply, !version.isLimit else { return newest }
@@ -169,16 +185,16 @@ package struct WriteCoordinator: Sendable {
         }
     }
 
-    /// The time is up, or waiting further makes no sense.
+    /// Fails an unfinished write because its deadline has passed or further waiting is pointless.
     package mutating func expire(_ reason: Failure.Code = .timedOut) -> Step {
         phase == .finished ? .wait : finish(.failed(shortfall(reason)))
     }
 
-    /// This node's own store merges the version last, and has not yet.
+    /// Whether the write to the local replica is still deferred.
     package var isKeptBack: Bool { keptBack != nil }
 
-    /// After a `restamp` that rests on this node's own store never having had the version: a read
-    /// brought it there before its turn had come, or may have.
+    /// Cancels a `retry` step that assumed the local replica never held the version, because read
+    /// repair stored it there early, or may have. `reply` is the local replica's reply.
     package mutating func wasStored(_ reply: Reply) -> Step {
         guard phase == .restamping, let index = keptBack else { return .wait }
         phase = .open
@@ -188,13 +204,13 @@ package struct WriteCoordinator: Sendable {
         return decision()
     }
 
-    /// The attempt is sent again to owners that are `missing`.
+    /// Records that the current attempt is being sent again to the `missing` owners.
     package mutating func repeated() { wasRepeated = true }
 
-    /// A new attempt with a version above the one that `restamp` asked for. This node's own store
-    /// merges it at once: it must never take the earlier version any more.
+    /// Starts a new attempt with a version above the one in the `retry` step. The caller writes it
+    /// to the local replica at once, so that this replica can never accept the earlier version.
     package mutating func restarted(version next: Version) {
-        precondition(next > version, "\(next) is not above \(version)")
+        precondition(next > version, "new version \(next) is not above \(version)")
         guard phase == .restamping else { return }
         mayHaveLanded = !isCertainlyAbsent
         version = next
@@ -209,12 +225,13 @@ package struct WriteCoordinator: Sendable {
 }
 
 extension WriteCoordinator {
-    /// Owners that hold the version, or held it until something newer came.
+    /// Owners that hold the version, or held it until a newer one arrived.
     package var holders: [NodeID] {
         owners.indices.filter { replies[$0]?.isAck ?? false }.map { owners[$0] }
     }
 
-    /// How many owners hold the version or, once it has taken effect, what was written over it.
+    /// Number of owners that hold the version or, once the write has taken effect, a version that
+    /// overwrote it.
     package var acks: Int {
         replies.count { reply in
             guard let reply else { return false }
@@ -223,12 +240,12 @@ extension WriteCoordinator {
         }
     }
 
-    /// The end is reached and every owner has been heard of: nothing further will change.
+    /// Whether the write has finished and no reply is outstanding.
     package var isSettled: Bool { phase == .finished && !replies.contains(nil) }
 
-    /// Owners that are not known to hold the version or a newer one and may still take it, and
-    /// while the level is open those whose ack does not count yet: send it again or keep a hint.
-    /// Nobody once the caller was told that nothing was written.
+    /// Owners that need a retransmission or a hint: those that have not replied or had a retryable
+    /// failure and, until the write finishes, those that are recovering. Empty once the write is
+    /// abandoned.
     package var missing: [NodeID] {
         guard !isAbandoned else { return [] }
         return owners.indices.filter { index in
@@ -237,25 +254,25 @@ extension WriteCoordinator {
         }.map { owners[$0] }
     }
 
-    /// Others hold the version, and this node's own store still waits for its turn.
+    /// Whether a peer holds the version while the local write is still deferred.
     package var isMissingHere: Bool { keptBack != nil && !isAbandoned && !holders.isEmpty }
 
-    /// Owners that have taken the version and do not count yet.
+    /// Owners that stored the version while recovering.
     package var recovering: [NodeID] {
         owners.indices.filter { replies[$0] == .held }.map { owners[$0] }
     }
 
-    /// Owners that wait for an operation on the key.
+    /// Owners that rejected the write because of a Paxos promise on the key.
     package var promised: [NodeID] {
         owners.indices.filter { replies[$0] == .promised }.map { owners[$0] }
     }
 
-    /// Owners that had no memory left for it. They get it later, with a pause between attempts.
+    /// Owners that had no capacity for the write. The caller retries them later, with backoff.
     package var full: [NodeID] {
         owners.indices.filter { replies[$0] == .overloaded }.map { owners[$0] }
     }
 
-    /// Whether anything is known of what this owner makes of the attempt.
+    /// Whether a reply or a delivery failure is recorded for this owner in the current attempt.
     package func hasHeard(of owner: NodeID) -> Bool {
         owners.firstIndex(of: owner).map { replies[$0] != nil } ?? false
     }
@@ -264,16 +281,18 @@ extension WriteCoordinator {
 
     private var majority: Int { Consistency.quorum.required(of: owners.count) }
 
-    /// So many owners took part that every later quorum meets one of them.
+    /// Whether a majority accepted the version, so that every later quorum intersects it.
     private var isEffective: Bool { replies.count { $0 == .accepted } >= majority }
 
-    /// Acks that count towards the level, if `further` owners were to take the version as well.
+    /// Number of acknowledgements that count towards the level, assuming that `additional` more
+    /// owners accept.
     private func counted(_ further: Int = 0) -> Int {
         if level == .one, stamp != .majority {
             return replies.count { $0?.isAck ?? false } + further
         }
         let took = replies.count { $0 == .accepted || (level == .one && $0 == .held) } + further
-        // The last owners of ALL may hold what was written over it meanwhile.
+        // Beyond a majority, an owner that already holds a higher version also counts, as at level
+        // ALL.
         if took >= majority {
             guard level == .all || stamp == .majority else { return took }
             return took + replies.count { $0?.isAbove ?? false }
@@ -298,26 +317,28 @@ extension WriteCoordinator {
         return mayStillEnd ? .wait : finish(end)
     }
 
-    /// Owners that may still accept this attempt. One that recovers says one day, when it is asked
-    /// again, whether the version is the highest.
+    /// Number of owners that may still acknowledge this attempt. This includes recovering replicas,
+    /// which can give a conclusive reply to a retransmission once they are in sync.
     private var undecided: Int {
         replies.count { $0 == nil || $0 == .promised || ($0 == .held && level != .one) }
     }
 
-    /// Owners that never held this version and never will.
+    /// Number of owners that never held this version and never will.
     private var refusals: Int {
         replies.count { $0?.neverHeld ?? false } + (isKeptOut ? 1 : 0)
     }
 
-    /// This node's own store will not take the version. Stamped anew, the write goes there at once.
-    /// Otherwise a read may bring the version from another owner that has it.
+    /// Whether the local replica will never hold this version. A retry under a new version is
+    /// stored locally at once, which excludes the old one. An existing version could still arrive
+    /// by read repair from a peer that holds it.
     private var isKeptOut: Bool {
         keptBack != nil && (stamp != .again || isNowhereElse)
     }
 
     private var hasObstacle: Bool { replies.contains { $0?.obstacle != nil } }
 
-    /// No quorum can have held this version, none ever will, and a higher one may reach the level.
+    /// Whether a retry under a higher version is safe and useful: no quorum has held or will hold
+    /// this version, and enough owners are available to reach the level.
     private var canRestamp: Bool {
         guard stamp != .again else { return false }
         let others = replies.count { reply in
@@ -334,21 +355,22 @@ extension WriteCoordinator {
         return level == .one && undecided == 0 && counted() == 0
     }
 
-    /// Each owner was sent this version once, and none that has answered took it. So nobody had it
-    /// to pass it on, also where an owner that has just started cannot know what it held before.
+    /// Whether the version was sent to each owner only once and no reply so far accepted it or was
+    /// lost. No replica can then have passed it on, even if a restarted replica cannot know what it
+    /// held before.
     private var isNowhere: Bool {
         !wasRepeated && !mayHaveLanded
             && !replies.contains { $0 == .lost || $0?.isAck ?? false }
     }
 
-    /// Every owner but this node itself has given an answer to this version.
+    /// Whether every owner except the deferred local one has given a reply other than `promised`.
     private var isAllSaid: Bool {
         replies.indices.allSatisfy {
             $0 == keptBack || replies[$0] != nil && replies[$0] != .promised
         }
     }
 
-    /// Something further can be learned that would lead to a good end.
+    /// Whether outstanding replies or a quorum read can still lead to success or a safe retry.
     private var mayStillEnd: Bool {
         if isOpposed { return refusals <= owners.count - majority }
         guard undecided > 0 else { return false }
@@ -357,8 +379,8 @@ extension WriteCoordinator {
             && (isNowhere || refusals + undecided > owners.count - majority)
     }
 
-    /// The version to get above before all owners accept. What lies above a stamp that a majority
-    /// made room for is none, only a fence is.
+    /// The version that a retry must exceed for all owners to accept it. If the version was chosen
+    /// above a quorum, newer plain writes do not block it, but a purge horizon does.
     private var obstacle: Version? {
         replies.compactMap { reply in
             guard let reply, stamp != .majority || !reply.isNewer else { return nil }
@@ -368,7 +390,8 @@ extension WriteCoordinator {
 
     private var end: Outcome {
         if stamp == .again, let obstacle {
-            // An owner that is alone does not remember what it held.
+            // A sole owner does not remember which versions it held, so its rejection is not
+            // definite.
             let isDefinite = owners.count > 1 && refusals > owners.count - majority
             return .conflict(obstacle, isDefinite: isDefinite)
         }
@@ -385,7 +408,7 @@ extension WriteCoordinator {
         return .finish(outcome)
     }
 
-    /// What most of all kept the level away.
+    /// The most significant reason that the consistency level was not reached.
     private var failureCode: Failure.Code {
         if replies.contains(where: { if case .notOwner? = $0 { true } else { false } }) {
             return .notOwner
@@ -395,7 +418,7 @@ extension WriteCoordinator {
         return obstacle == nil ? .unavailable : .conflict
     }
 
-    /// No owner holds this attempt or an earlier one, and none will.
+    /// Whether no replica holds or will ever hold the version of this or an earlier attempt.
     package var isCertainlyAbsent: Bool {
         !mayHaveLanded
             && (isNowhere && isAllSaid || isNowhereElse)
@@ -412,12 +435,13 @@ extension WriteCoordinator {
             isDefinite: isCertainlyAbsent, version: version, epoch: highestEpoch, full: full)
     }
 
-    /// A refusal for want of room or time tells of the copy of the message that it answers. Another
-    /// one may have been taken before and its answer lost, or be taken later.
+    /// Whether a replica with this reply may hold the version now or later. A transient rejection
+    /// applies only to one copy of the request; after a retransmission, another copy may have been
+    /// accepted or may still be.
     private func mayYetHold(_ reply: Reply?) -> Bool {
         switch reply {
         case nil, .accepted, .held, .lost, .forgotten: true
-        // It looks whether it has the version before it says so.
+        // The replica checks that it lacks the version before it replies with a conflict.
         case .refused(.conflict): false
         case .notOwner, .overloaded, .promised, .refused: wasRepeated
         case .fenced(_, let isNew): !isNew

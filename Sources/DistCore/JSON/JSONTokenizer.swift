@@ -87,7 +87,7 @@ package struct JSONTokenizer {
     /// Checks that only whitespace follows the top-level value.
     package mutating func finish() throws(JSONError) {
         skipWhitespace()
-        guard index == bytes.count else { throw failure("something follows the value") }
+        guard index == bytes.count else { throw failure("unexpected characters after the value") }
     }
 
     /// The unescaped content of the string or member name that was just read.
@@ -121,7 +121,7 @@ package struct JSONTokenizer {
     private mutating func open(_ container: Token) throws(JSONError) -> Token {
         index += 1
         depth += 1
-        guard depth <= maxDepth else { throw failure("nested deeper than \(maxDepth)") }
+        guard depth <= maxDepth else { throw failure("nesting depth exceeds the limit of \(maxDepth)") }
         isAtFirstItem = true
         return container
     }
@@ -170,7 +170,7 @@ package struct JSONTokenizer {
         let start = index
         index += 1
         while let byte = peek {
-            guard byte >= 0x20 else { throw failure("a control character stands in a string") }
+            guard byte >= 0x20 else { throw failure("unescaped control character in a string") }
             index += 1
             if byte == UInt8(ascii: "\"") {
                 range = start..<index
@@ -178,12 +178,12 @@ package struct JSONTokenizer {
             }
             if byte == UInt8(ascii: "\\") { _ = try escape() }
         }
-        throw failure("expected the end of the string")
+        throw failure("unterminated string")
     }
 
     /// Reads the rest of an escape sequence, after its backslash.
     private mutating func escape() throws(JSONError) -> Unicode.Scalar {
-        guard let byte = peek else { throw failure("expected the end of the string") }
+        guard let byte = peek else { throw failure("unterminated string") }
         index += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): return Unicode.Scalar(byte)
@@ -193,7 +193,7 @@ package struct JSONTokenizer {
         case UInt8(ascii: "r"): return "\r"
         case UInt8(ascii: "t"): return "\t"
         case UInt8(ascii: "u"): return try unicodeEscape()
-        default: throw failure("an unknown escape")
+        default: throw failure("invalid escape sequence")
         }
     }
 
@@ -210,7 +210,7 @@ package struct JSONTokenizer {
                 return scalar
             }
         }
-        guard options.contains(.loneSurrogates) else { throw failure("half of a surrogate pair") }
+        guard options.contains(.loneSurrogates) else { throw failure("unpaired UTF-16 surrogate") }
         index = end
         return "\u{fffd}"
     }

@@ -1,4 +1,4 @@
-/// Names a gossip key without telling it: the first four bytes of a hash of the key.
+/// Identifies a gossip encryption key without revealing it: the first four bytes of the key's hash.
 package struct KeyID: Hashable, Comparable, Sendable {
     package let rawValue: UInt32
 

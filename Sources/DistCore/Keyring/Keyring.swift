@@ -1,17 +1,18 @@
-/// Which keys the gossip of a cluster may be sealed with, and which of them seals (S6). It holds
-/// names only: the keys themselves never leave the edge, so nothing here can leak one.
+/// The cluster's gossip encryption keys, one of which is the primary (S6). The keyring holds only
+/// key IDs, so it cannot leak key material.
 ///
-/// One value for the whole cluster, replaced whole. The higher version wins wherever two meet, so
-/// a node that was away catches up from any other.
+/// The cluster has a single keyring, which is replaced atomically. The higher version always wins,
+/// so a node that was down can catch up from any peer.
 package struct Keyring: Hashable, Sendable {
-    /// A rotation needs two keys at once; the third is for whoever starts the next one early.
+    /// Maximum number of keys. A rotation needs two; the third lets an operator start the next
+    /// rotation early.
     package static let capacity = 3
 
-    /// Totally ordered. Two rings of one version are the same ring.
+    /// A totally ordered keyring version. Keyrings with equal versions have equal contents.
     package struct Version: Hashable, Comparable, Sendable {
-        /// Changes since the keys of the configuration, which are number 0.
+        /// Number of changes since the configured keys, which are number 0.
         package let number: UInt64
-        /// Follows from what the ring holds: orders rings that were changed at the same time.
+        /// Hash of the keyring's contents, which breaks ties between concurrent changes.
         package let tag: UInt64
 
         package init(number: UInt64, tag: UInt64) {
@@ -25,12 +26,13 @@ package struct Keyring: Hashable, Sendable {
     }
 
     package let version: Version
-    /// In the order of adding, each once, never none.
+    /// The key IDs in the order of addition: distinct and never empty.
     package let keys: [KeyID]
-    /// Seals what this cluster sends.
+    /// The key that encrypts outgoing gossip.
     package let primary: KeyID
 
-    /// Nil unless there are one to three different keys and the primary is one of them.
+    /// Returns nil unless there are one to three distinct keys, `primary` is one of them, and
+    /// `number` is at most 2⁶².
     package init?(number: UInt64, keys: [KeyID], primary: KeyID) {
         guard (1...Self.capacity).contains(keys.count), Set(keys).count == keys.count,
             keys.contains(primary), number <= 1 << 62
@@ -44,8 +46,9 @@ package struct Keyring: Hashable, Sendable {
     }
 }
 
-/// One step of a rotation: add a key, then seal with it, then remove the old one.
+/// One step of a key rotation: add the new key, make it the primary, or remove the old key.
 package struct KeyringChange: Hashable, Sendable {
+    /// The kind of change. `use` makes the key the primary.
     package enum Operation: Hashable, Sendable {
         case add(KeyID)
         case use(KeyID)
@@ -53,10 +56,10 @@ package struct KeyringChange: Hashable, Sendable {
     }
 
     package var operation: Operation
-    /// The version that the operator saw: a change of any other ring is refused, so that a
-    /// recorded change cannot be played again.
+    /// The keyring version that the operator saw. The change is rejected on any other version,
+    /// which prevents replay attacks.
     package var base: Keyring.Version
-    /// Go on although some member has not confirmed the ring.
+    /// Whether to apply the change even if some members have not confirmed the current keyring.
     package var isForced: Bool
 
     package init(_ operation: Operation, base: Keyring.Version, isForced: Bool = false) {
@@ -66,22 +69,22 @@ package struct KeyringChange: Hashable, Sendable {
     }
 }
 
-/// Why a change was not made.
+/// The reason that a keyring change was rejected.
 package enum KeyringRefusal: Error, Hashable, Sendable {
     case changedMeanwhile
     case full
     case noSuchKey(KeyID)
     case isPrimary(KeyID)
-    /// Members that are not known to hold the ring as it is.
+    /// The named members have not confirmed the current keyring version.
     case unconfirmed([String])
 }
 
 extension Keyring {
-    /// The ring after one step; the same ring when there is nothing to do.
+    /// Returns the keyring after `change`, or the same keyring if the change has no effect.
     ///
-    /// - Parameter unconfirmed: names of members that are not known to hold this very version.
-    ///   They could not open what is sealed with a key that they lack, so sealing with another
-    ///   key and removing one wait for them.
+    /// - Parameter unconfirmed: names of members not known to hold the current version. They could
+    ///   not decrypt gossip under a key that they lack, so changing the primary or removing a key
+    ///   is rejected unless this list is empty or the change is forced.
     package func changed(
         by change: KeyringChange, unconfirmed: [String]
     ) throws(KeyringRefusal) -> Keyring {
@@ -106,12 +109,12 @@ extension Keyring {
 
     private func next(_ keys: [KeyID], _ primary: KeyID) -> Keyring {
         guard let ring = Keyring(number: version.number + 1, keys: keys, primary: primary) else {
-            preconditionFailure("\(keys) with primary \(primary)")
+            preconditionFailure("invalid keyring: keys \(keys), primary \(primary)")
         }
         return ring
     }
 
-    /// A key that the holder of `other` can open, the surest first: what seals, then the newest.
+    /// Returns a key that is also in `other`: the primary if possible, otherwise the newest.
     package func common(with other: [KeyID]) -> KeyID? {
         other.contains(primary) ? primary : keys.last { other.contains($0) }
     }

@@ -1,34 +1,35 @@
-/// What a client asks about the keyring of the cluster.
+/// A client request to list or change the cluster's gossip keys.
 package enum KeyringRequest: Hashable, Sendable {
-    /// Which keys each node holds.
+    /// Lists the keys that each node holds.
     case list
-    /// A `KeyringChange`, sealed with a key that the cluster holds: whoever has none changes
-    /// nothing, and a new key never crosses the wire in clear.
+    /// Applies a `KeyringChange`, encrypted with a key that the cluster already holds. This
+    /// authenticates the client and keeps a new key from being sent in plaintext.
     case change([UInt8])
 }
 
-/// The keyring of every node, as far as the node that was asked could find out.
+/// The keyring of every node, as collected by the node that handled the request.
 package struct KeyringReport: Hashable, Sendable {
-    /// How a node's ring compares with that of the node that was asked.
+    /// How a node's keyring compares with that of the reporting node.
     package enum Standing: String, CaseIterable, Sendable {
         case current
-        /// The node answered, but holds another version; it is offered the newer one.
+        /// The node replied with a different version and is offered the newer one.
         case behind
-        /// The node did not answer in time.
+        /// The node did not reply in time.
         case silent
-        /// There is no connection to it now; it catches up when it returns.
+        /// There is no connection to the node. It catches up when it reconnects.
         case unreachable
-        /// The node shares no key with the ring, so it cannot be told anything.
+        /// The node shares no key with this keyring, so it cannot decrypt an update.
         case locked
-        /// The node has no gossip key at all.
+        /// The node has no gossip key.
         case keyless
     }
 
+    /// The keyring status of one node.
     package struct Node: Hashable, Sendable {
         package var id: NodeID
         package var name: String
         package var standing: Standing
-        /// What it said last; nil when it said nothing yet or has no ring.
+        /// The keyring that the node last reported; nil if it has not reported yet or has none.
         package var ring: Keyring?
 
         package init(id: NodeID, name: String, standing: Standing, ring: Keyring?) {
@@ -39,9 +40,9 @@ package struct KeyringReport: Hashable, Sendable {
         }
     }
 
-    /// The ring of the node that was asked.
+    /// The keyring of the reporting node.
     package var ring: Keyring
-    /// Every node, that one first.
+    /// The status of every node, starting with the reporting node.
     package var nodes: [Node]
 
     package init(ring: Keyring, nodes: [Node]) {

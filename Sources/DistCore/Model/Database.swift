@@ -1,5 +1,5 @@
-/// Databases other than 0 (SELECT). Their keys are ordinary ones behind a prefix, `@db1/` for
-/// database 1, so that no other node needs to know of them.
+/// Maps Redis's numbered databases (SELECT) to key prefixes. Database 0 has no prefix and database
+/// 1 uses `@db1/`, so replication and placement treat all keys alike.
 package enum Database {
     package static let count = 16
 
@@ -9,7 +9,7 @@ package enum Database {
         number == 0 ? [] : mark + Array("\(number)/".utf8)
     }
 
-    /// The name that clients of the database know; nil for a key of another one.
+    /// Returns the key without its database prefix, or nil if it belongs to another database.
     package static func name(of key: [UInt8], in number: Int) -> [UInt8]? {
         guard number == 0 else {
             let prefix = prefix(number)
@@ -20,7 +20,7 @@ package enum Database {
 
     private static func isOfOther(_ key: [UInt8]) -> Bool { number(of: key) > 0 }
 
-    /// The database that a key belongs to.
+    /// Returns the number of the database that a key belongs to.
     package static func number(of key: [UInt8]) -> Int {
         guard key.starts(with: mark) else { return 0 }
         let digits = key.dropFirst(mark.count).prefix { (48...57).contains($0) }

@@ -1,7 +1,8 @@
-/// Where a key lies in one node's key index: the partition in the top ten bits, then 54 bits of a
-/// seeded hash. So index order groups the keys of a partition together.
+/// A key's hash in one node's key index: the partition number in the top 10 bits, followed by 54
+/// bits of a seeded hash. Keys of one partition are therefore adjacent in the index.
 ///
-/// The seed differs per node, so nobody outside can aim keys at one page. Never on the wire.
+/// Each node has its own seed, which prevents hash flooding of an index page. The hash is never
+/// sent over the network.
 package struct KeyHash: Hashable, Comparable, Sendable {
     package let bits: UInt64
 
@@ -16,8 +17,8 @@ package struct KeyHash: Hashable, Comparable, Sendable {
     package static func < (left: KeyHash, right: KeyHash) -> Bool { left.bits < right.bits }
 }
 
-/// A fast 64-bit hash built on the folded 64×64→128 multiplication (the idea of wyhash). Good
-/// spread, deterministic everywhere, not cryptographic.
+/// A fast, non-cryptographic 64-bit hash based on folded 64×64→128-bit multiplication, as in
+/// wyhash. The result is the same on every platform.
 package enum Mix {
     private static let first: UInt64 = 0xa076_1d64_78bd_642f
     private static let second: UInt64 = 0xe703_7ed1_a0b4_28db
@@ -41,7 +42,7 @@ package enum Mix {
         return fold(second ^ UInt64(count), fold(low ^ second, high ^ state ^ third))
     }
 
-    /// The last 0 to 16 bytes as two words that overlap in the middle, so that no length loops.
+    /// Loads the last 0 to 16 bytes as two words, using overlapping loads instead of a loop.
     @inline(__always)
     private static func tail(_ bytes: RawSpan, _ offset: Int) -> (UInt64, UInt64) {
         let end = bytes.byteCount

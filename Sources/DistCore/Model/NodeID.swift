@@ -1,4 +1,4 @@
-/// Who a node is, for as long as the cluster remembers it: 128 bits, ordered, never reused.
+/// The unique 128-bit identifier of a node. IDs are totally ordered and never reused.
 package struct NodeID: Hashable, Comparable, Sendable {
     package let high: UInt64
     package let low: UInt64
@@ -25,12 +25,12 @@ package struct NodeID: Hashable, Comparable, Sendable {
 extension NodeID: CustomStringConvertible {
     package var description: String { high.hexadecimal + low.hexadecimal }
 
-    /// The first eight digits: enough for a person to tell nodes apart.
+    /// The first eight hexadecimal digits, for display.
     package var short: String { String(description.prefix(8)) }
 }
 
 extension UInt64 {
-    /// Sixteen lower-case digits.
+    /// The value as 16 lowercase hexadecimal digits, padded with zeroes.
     package var hexadecimal: String {
         let digits = String(self, radix: 16)
         return String(repeating: "0", count: 16 - digits.count) + digits

@@ -1,10 +1,12 @@
-/// The stored form of a record (`RecordLayout`): what memory, log and wire hold.
+/// Encoding of a record in `RecordLayout`, the format shared by memory, the log and the network.
 extension Record {
-    /// The stored form, made once and sent to every owner. The checksum is left to the log of each.
+    /// Encodes the record once for all owners. The checksum is left at 0; each owner's log computes
+    /// it.
     package func encoded() -> [UInt8] {
         precondition(
             !key.bytes.isEmpty && key.bytes.count <= Key.longest && value.count <= UInt32.max,
-            "key of \(key.bytes.count) bytes, value of \(value.count)")
+            "cannot encode a record with a \(key.bytes.count)-byte key and a"
+                + " \(value.count)-byte value")
         let size = RecordLayout.size(
             keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
         var record = ByteWriter(capacity: size)
@@ -23,13 +25,14 @@ extension Record {
         return record.bytes
     }
 
-    /// No time is negative or 0: one before 1970 becomes the first after it.
+    /// Encodes an expiry time, clamped to at least 1 ms after the Unix epoch because the format
+    /// requires a positive value.
     private static func stored(_ expiry: WallTime) -> UInt64 {
         UInt64(bitPattern: max(1, expiry.milliseconds))
     }
 
-    /// Gives a record in its stored form another version (W2). `expiry` replaces its expiry, which
-    /// is possible only if it already has one.
+    /// Replaces the version of an encoded record in place, for a retried write (W2). A non-nil
+    /// `expiry` replaces the expiry time, which the record must already have.
     package static func restamp(
         _ record: inout [UInt8], _ version: Version, expiry: WallTime? = nil
     ) {
@@ -38,7 +41,7 @@ extension Record {
         guard let expiry else { return }
         let flags = UInt16(record[RecordLayout.flags]) | UInt16(record[RecordLayout.flags + 1]) << 8
         precondition(
-            flags & RecordLayout.expires != 0, "a record without an expiry has no room for one")
+            flags & RecordLayout.expires != 0, "the encoded record has no expiry field")
         let keyLength =
             Int(record[RecordLayout.keyLength]) | Int(record[RecordLayout.keyLength + 1]) << 8
         let place = RecordLayout.header + keyLength
@@ -53,8 +56,8 @@ extension Record {
 }
 
 extension Record {
-    /// The record whose stored form is all of `bytes`; nil unless each field is one that `encoded`
-    /// could have written. The checksum is not looked at: a frame has its own.
+    /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
+    /// checksum is not verified, because the enclosing frame has its own.
     package init?(decoding bytes: RawSpan) {
         guard bytes.byteCount > RecordLayout.header else { return nil }
         let valueLength = Int(UInt32(littleEndian: bytes.half(RecordLayout.valueLength)))
@@ -89,19 +92,19 @@ extension Record {
 }
 
 extension RawSpan {
-    /// The little-endian number in two bytes.
+    /// Loads a little-endian 16-bit integer.
     fileprivate func short(_ offset: Int) -> Int {
         Int(self[offset]) | Int(self[offset + 1]) << 8
     }
 
-    /// A newline at `end` and zeroes behind it.
+    /// Whether the byte at `end` is a newline followed only by zero padding.
     fileprivate func hasSoundEnd(from end: Int) -> Bool {
         guard self[end] == UInt8(ascii: "\n") else { return false }
         for offset in end + 1..<byteCount where self[offset] != 0 { return false }
         return true
     }
 
-    /// A copy.
+    /// A copy of the bytes.
     fileprivate var array: [UInt8] {
         unsafe withUnsafeBytes { unsafe Array($0) }
     }

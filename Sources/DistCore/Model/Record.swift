@@ -1,33 +1,41 @@
-/// What a version of a key is. Absence is not a kind: it never beats anything.
+/// Whether a record is a value or a tombstone. An absent key has no record, and so loses to both.
 package enum RecordKind: Sendable {
     case value, tombstone
 }
 
-/// How people and tools may read the bytes of a value. Nodes never interpret them.
+/// A one-byte tag, stored with each value, that describes its format: `bytes`, `text` or `json`.
+/// Other raw values are used internally, for example for Redis collections.
 public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
+    /// The tag as it is stored and sent.
     public let rawValue: UInt8
 
+    /// Creates a content type from its tag.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
+    /// Arbitrary binary data.
     public static let bytes = GrepvineContentType(rawValue: 0)
+    /// UTF-8 text.
     public static let text = GrepvineContentType(rawValue: 1)
+    /// A JSON document.
     public static let json = GrepvineContentType(rawValue: 2)
-    /// What a node with a log must not forget beside its records: never stored under a key.
+    /// A `MetadataRecord`: node state that is persisted in the write-ahead log and never stored
+    /// under a key.
     package static let note = GrepvineContentType(rawValue: 14)
-    /// Elements of a collection that is too long for one value (`LongList`, `LongTable`). It is a
-    /// document under a key that nobody lists.
+    /// One chunk of a collection that is too large for a single value (`ChunkedList`,
+    /// `ChunkedTable`). Grep searches it, but its key is hidden from listings.
     package static let piece = GrepvineContentType(rawValue: 13)
-    /// Members of a long sorted set by their names. Searches find them in its other pieces.
+    /// A chunk that indexes the members of a chunked sorted set by name. Grep finds those members
+    /// in the set's other chunks instead.
     package static let pieceByName = GrepvineContentType(rawValue: 12)
-    /// What a program has decided (`CommitRecord`): no document, and no key that anybody lists.
+    /// A transaction's `CommitRecord`. It is hidden from grep and from key listings.
     package static let commit = GrepvineContentType(rawValue: 15)
-    /// Collections, which are text: one element a line (`Collection`).
+    /// Redis collections, stored as text with one element per line.
     package static let hash = GrepvineContentType(rawValue: 16)
     package static let list = GrepvineContentType(rawValue: 17)
     package static let set = GrepvineContentType(rawValue: 18)
     package static let sortedSet = GrepvineContentType(rawValue: 19)
     package static let stream = GrepvineContentType(rawValue: 20)
-    /// A list that is stored in pieces.
+    /// Collections that are stored in chunks.
     package static let longList = GrepvineContentType(rawValue: 21)
     package static let longHash = GrepvineContentType(rawValue: 22)
     package static let longSet = GrepvineContentType(rawValue: 23)
@@ -38,13 +46,13 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
 
     package var isPiece: Bool { self == .piece || self == .pieceByName }
 
-    /// Most of its elements lie in pieces.
+    /// Whether this is a collection that stores most of its elements in separate chunks.
     package var hasPieces: Bool { self == .longList || self == .longStream || isLongTable }
 
-    /// Such a hash, set or sorted set (`LongTable`).
+    /// Whether this is a chunked hash, set or sorted set (`ChunkedTable`).
     package var isLongTable: Bool { [.longHash, .longSet, .longSortedSet].contains(self) }
 
-    /// What a collection with pieces is to clients.
+    /// The unchunked equivalent of this type, which is the type that clients see.
     package var whenShort: ContentType {
         switch self {
         case .longList: .list
@@ -56,22 +64,23 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
         }
     }
 
-    /// Which types TYPE and SCAN tell apart: all but collections are one.
+    /// The type as TYPE and SCAN distinguish it: the unchunked tag for a collection, and 0 for all
+    /// string types.
     package var kind: UInt8 { isCollection ? whenShort.rawValue : 0 }
 
-    /// Keys of this type are internal: clients do not see them in listings.
+    /// Whether keys of this type are internal and omitted from key listings.
     package var isHidden: Bool { self == .commit || isPiece }
 }
 
-/// One version of one key: the only thing that nodes store, send and merge.
+/// One version of one key: the unit of storage, replication and last-write-wins merging.
 package struct Record: Hashable, Sendable {
     package var key: Key
     package var version: Version
     package var kind: RecordKind
-    /// Past this time the record is a tombstone of the same version.
+    /// From this time on, the record is treated as a tombstone with the same version.
     package var expiry: WallTime?
     package var contentType: ContentType
-    /// Empty for a tombstone.
+    /// The value's bytes; empty for a tombstone.
     package var value: [UInt8]
 
     package init(
@@ -94,49 +103,51 @@ package struct Record: Hashable, Sendable {
         if let expiry { expiry <= time } else { false }
     }
 
-    /// A value that readers may see at `time`.
+    /// Whether the record is a value that has not expired at `time`.
     package func isLive(at time: WallTime) -> Bool { kind == .value && !isExpired(at: time) }
 }
 
-/// Where the parts of a record lie when it is bytes: in a memory segment, in a log file, on the
-/// wire. Little-endian. The key follows the header, then the expiry if there is one, the value, a
-/// newline, and zeroes up to a multiple of eight.
+/// Byte offsets and flag bits of an encoded record, as used in memory segments, log files and
+/// network frames. Integers are little-endian. The header is followed by the key, an optional
+/// expiry time, the value, a newline, and zero padding to a multiple of eight bytes.
 package enum RecordLayout {
-    /// CRC32C of everything after itself up to the newline; filled in by the log, 0 elsewhere.
+    /// Offset of the CRC32C of all following bytes up to the newline. The log computes it;
+    /// elsewhere it is 0.
     package static let checksum = 0
     package static let valueLength = 4
     package static let clock = 8
     package static let origin = 16
     package static let keyLength = 24
-    /// Two bytes: the partition in the lower ten bits, flags above.
+    /// Offset of a 16-bit field with the partition number in the low 10 bits and flags above.
     package static let flags = 26
     package static let contentType = 28
     package static let header = 29
 
     static let partitionBits: UInt16 = 0x3ff
     package static let isTombstone: UInt16 = 1 << 10
-    /// Eight bytes behind the key: milliseconds since 1970.
+    /// Flag: the key is followed by an 8-byte expiry time in milliseconds since the Unix epoch.
     package static let expires: UInt16 = 1 << 11
-    /// Only in the memory of a node: header, key and expiry are all that is here, and behind them
-    /// stands where the whole record lies.
+    /// Flag, used only in memory: the value was spilled to disk. The stub holds the header, key and
+    /// expiry time, followed by the location of the full record.
     package static let isHead: UInt16 = 1 << 12
 
-    /// How many bytes a record takes.
+    /// The encoded size of a record in bytes, including padding.
     package static func size(keyLength: Int, valueLength: Int, expires: Bool) -> Int {
         (header + keyLength + (expires ? 8 : 0) + valueLength + 1 + 7) & ~7
     }
 
-    /// What stands at `flags` of a record that is whole.
+    /// Builds the `flags` field of a full record (not a stub).
     package static func flags(_ partition: Partition, _ kind: RecordKind, expires: Bool) -> UInt16 {
         partition.number | (kind == .tombstone ? isTombstone : 0) | (expires ? Self.expires : 0)
     }
 
-    /// The partition of a record with these flags. The bits leave no others.
+    /// Extracts the partition from a `flags` field. Every 10-bit value is a valid partition.
     package static func partition(_ flags: UInt16) -> Partition {
         Partition(number: flags & partitionBits)
     }
 
-    /// A whole record may have these flags, with a value or without one.
+    /// Whether `flags` is valid for a full record: no unknown bits are set, and a tombstone has no
+    /// value.
     package static func mayBe(_ flags: UInt16, hasValue: Bool) -> Bool {
         flags & ~(partitionBits | isTombstone | expires) == 0
             && (flags & isTombstone == 0 || !hasValue)

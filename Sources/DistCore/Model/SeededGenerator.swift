@@ -1,4 +1,5 @@
-/// The only randomness of the pure modules: SplitMix64, the same everywhere for the same seed.
+/// A deterministic SplitMix64 random number generator: the only source of randomness in the modules
+/// that perform no I/O.
 package struct SeededGenerator: RandomNumberGenerator, Sendable {
     private var state: UInt64
 

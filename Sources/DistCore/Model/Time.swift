@@ -1,4 +1,4 @@
-/// A point on one process's monotonic clock. Only differences mean anything.
+/// A point on the process's monotonic clock. Only differences between instants are meaningful.
 package struct Instant: Hashable, Comparable, Sendable {
     package let nanoseconds: Int64
 
@@ -24,29 +24,36 @@ package struct Instant: Hashable, Comparable, Sendable {
     }
 }
 
-/// Milliseconds since 1970 on a node's wall clock, which may be wrong.
+/// A wall-clock time with millisecond resolution, as used for expiry times. Times that come from
+/// different machines are subject to clock skew.
 public struct GrepvineTime: Hashable, Comparable, Sendable {
+    /// Milliseconds since the Unix epoch (1970-01-01 00:00:00 UTC).
     public let milliseconds: Int64
 
+    /// Creates a time from milliseconds since the Unix epoch.
     public init(milliseconds: Int64) { self.milliseconds = milliseconds }
 
+    /// Returns whether `left` is earlier than `right`.
     public static func < (left: GrepvineTime, right: GrepvineTime) -> Bool {
         left.milliseconds < right.milliseconds
     }
 
-    /// Saturates instead of overflowing.
+    /// Adds a duration, truncated to whole milliseconds. The result saturates instead of
+    /// overflowing.
     public static func + (left: GrepvineTime, right: Duration) -> GrepvineTime {
         let (sum, overflow) = left.milliseconds.addingReportingOverflow(right.wholeMilliseconds)
         return WallTime(milliseconds: overflow ? (right < .zero ? .min : .max) : sum)
     }
 
+    /// Returns the duration from `right` to `left`, which is negative if `left` is earlier.
     public static func - (left: GrepvineTime, right: GrepvineTime) -> Duration {
         .milliseconds(
             left.milliseconds.subtractingReportingOverflow(right.milliseconds).partialValue)
     }
 }
 
-/// The time that an event happened: monotonic for waiting, wall for versions and expiry.
+/// The time of an event on both clocks: monotonic for timeouts, and wall clock for versions and
+/// expiry.
 package struct Moment: Hashable, Sendable {
     package let instant: Instant
     package let wall: WallTime
@@ -58,14 +65,14 @@ package struct Moment: Hashable, Sendable {
 }
 
 extension Duration {
-    /// Like `.nanoseconds`, in one multiplication.
+    /// A faster equivalent of `.nanoseconds(_:)` that needs a single multiplication.
     package init(wholeNanoseconds: Int64) {
         self.init(attoseconds: Int128(wholeNanoseconds) &* 1_000_000_000)
     }
 
-    /// Truncated towards zero; saturates at ±292 years.
+    /// The duration in nanoseconds, truncated towards zero. Saturates at about ±292 years.
     package var wholeNanoseconds: Int64 {
-        // Up to nine seconds need no division of 128 bits.
+        // Durations up to about nine seconds avoid a 128-bit division.
         if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000 }
         let (seconds, attoseconds) = components
         let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
@@ -73,7 +80,7 @@ extension Duration {
         return overflow || carried ? (seconds < 0 ? .min : .max) : sum
     }
 
-    /// Truncated towards zero.
+    /// The duration in milliseconds, truncated towards zero.
     package var wholeMilliseconds: Int64 {
         if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000_000_000 }
         let (seconds, attoseconds) = components

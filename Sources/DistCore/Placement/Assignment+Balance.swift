@@ -1,6 +1,6 @@
 extension Assignment {
-    /// Fills every hole and moves places until every site is at its quota. Each move is one that
-    /// some site's excess or some hole makes necessary, unless only a chain of moves gets there.
+    /// Fills every unassigned position and moves replicas until each node meets its quota. Replicas
+    /// move directly where possible, and otherwise along a chain of nodes.
     mutating func balance() {
         for source in [sites.all.count] + sites.all.indices { handOver(source) }
         while table.contains(Self.hole), relieve(sites.all.count) {}
@@ -10,8 +10,8 @@ extension Assignment {
         }
     }
 
-    /// Gives places of `source` (holes, when it is the number of sites) straight to sites below
-    /// their quota, always to the one that lacks most, while there are any to give.
+    /// Moves replicas from `source` directly to nodes below their quota, most underloaded first. A
+    /// `source` equal to the node count stands for the unassigned positions.
     private mutating func handOver(_ source: Int) {
         for step in 0..<Partition.count {
             guard source == sites.all.count || excess(source) > 0 else { return }
@@ -32,14 +32,14 @@ extension Assignment {
         return best
     }
 
-    /// An odd stride visits every partition, and each source begins elsewhere, so that the moves
-    /// spread over the ring.
+    /// The partition to visit at `step`. The odd stride reaches every partition, and each source
+    /// starts at a different offset, which spreads moves around the ring.
     private static func partition(_ step: Int, _ source: Int) -> Int {
         (source &* 331 &+ step &* 389) & (Partition.count - 1)
     }
 
-    /// Moves one place from `source` along the shortest chain to a site below its quota. False when
-    /// no chain leads to one.
+    /// Moves one replica from `source` along the shortest augmenting path to a node below its
+    /// quota. Returns false if there is no such path.
     private mutating func relieve(_ source: Int) -> Bool {
         var search = Search(sites: sites.all.count, source: source)
         while let site = search.next() {
@@ -69,8 +69,9 @@ extension Assignment {
         return nil
     }
 
-    /// Labels that contradict the quotas leave holes: fill them with the emptiest site that breaks
-    /// the least important distinction only.
+    /// Fills positions that are still unassigned because zone and host constraints conflict with
+    /// the quotas. Picks the most underloaded node, relaxing the zone constraint first and then the
+    /// host constraint.
     private mutating func fillBlindly() {
         for place in table.indices where table[place] == Self.hole {
             for strictness in Strictness.allCases {
@@ -85,7 +86,8 @@ extension Assignment {
     }
 }
 
-/// A breadth-first search over sites. An edge is a place that one site can hand to another.
+/// Breadth-first search for an augmenting path over nodes. An edge is a replica that can move from
+/// one node to another.
 private struct Search {
     private var queue: [Int]
     private var head = 0
@@ -115,7 +117,8 @@ private struct Search {
         queue.append(site)
     }
 
-    /// Two moves in one partition could each be right and together wrong.
+    /// Whether the path already moves a replica of `partition`. Two moves in one partition could
+    /// each be valid and yet violate a constraint together.
     func path(to site: Int, uses partition: Int, width: Int) -> Bool {
         var current = site
         while current != source {
@@ -125,7 +128,7 @@ private struct Search {
         return false
     }
 
-    /// Each place with its new owner.
+    /// The moves along the path, as table positions with their new owners.
     func chain(to site: Int) -> [(place: Int, owner: Int)] {
         var moves: [(place: Int, owner: Int)] = []
         var current = site

@@ -1,16 +1,16 @@
-/// An owner table in the making: who fills which place, and how far from the quotas that is.
+/// An owner table under construction, with each node's current replica count and its quota.
 struct Assignment {
     let sites: Sites
-    /// Sites by place, `sites.width` places to a partition.
+    /// The node index at each position, with `nodes.width` positions per partition.
     private(set) var table: [UInt16]
     private(set) var load: [Int]
-    /// How many places each site should fill.
+    /// The target number of replicas for each node.
     let quotas: [Int]
-    /// How many owners of a partition may repeat the host or zone of another owner.
+    /// How many owners of a partition may share a host or zone with another owner.
     private let spareHosts: Int
     private let spareZones: Int
 
-    /// Nobody's place. It counts as a site after all others.
+    /// Marks a position that has no owner. Balancing treats it as an extra node after the last.
     static let hole = UInt16.max
 
     init(_ sites: Sites, table: [UInt16]) {
@@ -35,12 +35,13 @@ struct Assignment {
         table[place] = owner
     }
 
-    /// Which of the distinctions a choice must keep.
+    /// The widest failure domain in which a partition's owners must differ, strictest first.
     enum Strictness: CaseIterable {
         case zones, hosts, nodes
     }
 
-    /// Whether `candidate` may fill a place, given the other owners of the partition.
+    /// Whether `candidate` can take `position` without violating the constraint, given the
+    /// partition's other owners.
     func fits(_ candidate: UInt16, at place: Int, _ strictness: Strictness = .zones) -> Bool {
         let places = places(of: place / sites.width)
         for other in places where other != place && table[other] == candidate { return false }
@@ -53,7 +54,8 @@ struct Assignment {
             || repeats(places, place, candidate, sites.zoneOfSite) <= spareZones
     }
 
-    /// Opens places until no partition has more of a host or zone than it must.
+    /// Unassigns replicas until no partition has more owners on one host or in one zone than
+    /// necessary.
     mutating func openRepeats() {
         for partition in 0..<Partition.count {
             let places = places(of: partition)
@@ -65,7 +67,8 @@ struct Assignment {
         }
     }
 
-    /// How many owners share their label with an earlier one, once `candidate` is at `place`.
+    /// Counts the owners that share a host or zone label with an earlier owner, assuming that
+    /// `candidate` takes `position`.
     private func repeats(
         _ places: Range<Int>, _ place: Int, _ candidate: UInt16, _ labels: [Int]
     ) -> Int {
@@ -84,7 +87,8 @@ struct Assignment {
         return count
     }
 
-    /// The place of the fullest site among those that repeat a label too often.
+    /// If the partition repeats labels more often than allowed, returns the position of the most
+    /// overloaded node involved.
     private func repeated(in places: Range<Int>, _ labels: [Int], _ allowed: Int) -> Int? {
         guard let first = places.first, allowed < sites.width - 1,
             repeats(places, first, table[first], labels) > allowed

@@ -1,14 +1,15 @@
-/// CRC-16/XMODEM: polynomial P = x¹⁶ + x¹² + x⁵ + 1, nothing reflected, starts at 0.
+/// CRC-16/XMODEM, the key hash of Redis Cluster: polynomial P = x¹⁶ + x¹² + x⁵ + 1, no reflection,
+/// initial value 0.
 ///
-/// The bytes are one long polynomial M, and the checksum is M·x¹⁶ mod P. P has few terms, and so
-/// have its squares: modulo P, x¹⁶ = x¹² + x⁵ + 1, x³² = x²⁴ + x¹⁰ + 1 and x⁶⁴ = x⁴⁸ + x²⁰ + 1. So
-/// what is too high comes down with two shifts, eight bytes at a time and without a table.
+/// For a message polynomial M, the checksum is M·x¹⁶ mod P. P and its squares are sparse: modulo P,
+/// x¹⁶ = x¹² + x⁵ + 1, x³² = x²⁴ + x¹⁰ + 1 and x⁶⁴ = x⁴⁸ + x²⁰ + 1. High terms can therefore be
+/// reduced with two shifts, eight bytes at a time and without a lookup table.
 enum CRC16 {
-    /// The checksum, and whether some byte is `{`.
+    /// Returns the checksum and whether the input contains `{`, which may start a hash tag.
     @inline(__always)
     static func checksum(_ bytes: RawSpan) -> (crc: UInt16, hasBrace: Bool) {
         let count = bytes.byteCount
-        // Leading zeroes change nothing, so the odd bytes come first.
+        // Leading zeroes do not change the CRC, so the partial word is processed first.
         var (state, offset) = head(bytes)
         var braces = braces(state)
         while offset < count {
@@ -20,7 +21,8 @@ enum CRC16 {
         return (reduced(state), braces != 0)
     }
 
-    /// As many first bytes, at most eight, as leave whole words behind them; and where those begin.
+    /// Loads the first bytes (at most eight), so that a multiple of eight remains. Returns them and
+    /// the offset of the remainder.
     @inline(__always)
     private static func head(_ bytes: RawSpan) -> (UInt64, Int) {
         let count = bytes.byteCount
@@ -38,22 +40,22 @@ enum CRC16 {
         return (head, count)
     }
 
-    /// Not zero when some byte of the word is `{`: a byte that becomes zero borrows.
+    /// Returns non-zero if any byte of `word` is `{`, using the SWAR zero-byte test.
     @inline(__always)
     private static func braces(_ word: UInt64) -> UInt64 {
         let zeroed = word ^ 0x7b7b_7b7b_7b7b_7b7b
         return (zeroed &- 0x0101_0101_0101_0101) & ~zeroed & 0x8080_8080_8080_8080
     }
 
-    /// state·x⁶⁴ in 64 bits. What the shifts push out at the top comes down in turn, which pushes
-    /// out less of it; `high` sums up all that comes down, with what cancels out left out.
+    /// Returns state·x⁶⁴, reduced modulo P to 64 bits. Bits that overflow in the shifts are reduced
+    /// again; `high` is the sum of all those reductions, with cancelling terms omitted.
     @inline(__always)
     private static func lowered(_ state: UInt64) -> UInt64 {
         let high = state ^ state &>> 16 ^ (state &>> 32 ^ state &>> 44) ^ state &>> 48
         return high ^ high &<< 20 ^ high &<< 48
     }
 
-    /// state·x¹⁶ mod P, by way of 32 and 16 bits.
+    /// Returns state·x¹⁶ mod P, reducing first to 32 and then to 16 bits.
     @inline(__always)
     private static func reduced(_ state: UInt64) -> UInt16 {
         let top = UInt32(truncatingIfNeeded: state &>> 32)
@@ -62,7 +64,7 @@ enum CRC16 {
         return shifted(shifted(UInt16(word &>> 16)) ^ UInt16(truncatingIfNeeded: word))
     }
 
-    /// state·x¹⁶ mod P.
+    /// Returns state·x¹⁶ mod P for a 16-bit state.
     @inline(__always)
     private static func shifted(_ state: UInt16) -> UInt16 {
         let wide = UInt32(state)

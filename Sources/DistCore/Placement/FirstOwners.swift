@@ -1,5 +1,5 @@
-/// Chooses the preferred owner of every partition, so that each site is first for its share of what
-/// it owns: first owners answer reads and decide evictions.
+/// Chooses the preferred owner of each partition (the first in its preference list), in proportion
+/// to the replicas that each node holds. The preferred owner serves reads and decides evictions.
 struct FirstOwners {
     private let assignment: Assignment
     private var first: [UInt16]
@@ -8,7 +8,8 @@ struct FirstOwners {
 
     private static let nobody = UInt16.max
 
-    /// `preferred` is the first owner so far, by partition; it stays where it may.
+    /// `preferred` holds each partition's current preferred owner, which is retained where the
+    /// quotas allow.
     init(_ assignment: Assignment, preferred: [UInt16?]) {
         let sites = assignment.sites.all.count
         var current = Array(repeating: 0, count: sites)
@@ -29,8 +30,8 @@ struct FirstOwners {
         }
     }
 
-    /// The owners of each partition, first owner first. The others take turns in runs of
-    /// partitions, so that whoever steps in for a failed first owner is not always the same.
+    /// The owner table with each partition's preferred owner first. The order of the other owners
+    /// rotates every 64 partitions, so that a failed node's load is spread over several nodes.
     var table: [UInt16] {
         (0..<Partition.count).flatMap { partition in
             let rest = owners(partition).filter { $0 != first[partition] }.sorted()
@@ -52,8 +53,9 @@ struct FirstOwners {
         }
     }
 
-    /// Goes on with the first owner of the partition before while it lacks some, because long runs
-    /// make the routing tables of clients small; then whoever lacks most.
+    /// Assigns the remaining partitions. Reuses the previous partition's preferred owner while it
+    /// is below its quota, because long runs keep clients' routing tables small. Otherwise picks
+    /// the owner furthest below its quota.
     private mutating func fill() {
         for partition in 0..<Partition.count where first[partition] == Self.nobody {
             let owners = owners(partition)
@@ -74,7 +76,8 @@ struct FirstOwners {
         count[Int(owner)] += 1
     }
 
-    /// Hands one partition on along the shortest chain to a site that lacks one.
+    /// Moves one partition from `source` along the shortest augmenting path to a node below its
+    /// quota.
     private mutating func relieve(_ source: Int) -> Bool {
         var handed: [Int?] = Array(repeating: nil, count: count.count)
         var seen = Array(repeating: false, count: count.count)

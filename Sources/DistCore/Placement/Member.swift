@@ -1,5 +1,6 @@
-/// One member of the cluster as the topology names it. Liveness is not here (P2).
+/// A cluster member as recorded in the topology. Liveness is tracked separately, by gossip (P2).
 package struct Member: Hashable, Sendable {
+    /// The member's stage in joining or leaving the cluster.
     package enum State: UInt8, Sendable {
         case joining = 0
         case active = 1
@@ -8,16 +9,16 @@ package struct Member: Hashable, Sendable {
 
     package var id: NodeID
     package var name: String
-    /// RPC on TCP and gossip on UDP.
+    /// The address for RPC (TCP) and gossip (UDP).
     package var address: Address
     package var respPort: UInt16
     package var httpPort: UInt16
-    /// Raised by every start of the node.
+    /// A number that increases with every start of the node.
     package var bootEpoch: UInt64
     package var zone: String
-    /// Nodes with one host label share a machine.
+    /// The host label. Nodes with the same label run on the same machine.
     package var host: String
-    /// Relative share of the data, 1 to 1000; 100 is ordinary.
+    /// The member's relative share of the data, from 1 to 1000. The default is 100.
     package var weight: UInt16
     package var state: State
 

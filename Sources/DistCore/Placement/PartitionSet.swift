@@ -1,4 +1,4 @@
-/// A set of partitions in 128 bytes.
+/// A set of partitions, stored as a 128-byte bitmap.
 package struct PartitionSet: Hashable, Sendable {
     private var words = [UInt64](repeating: 0, count: Partition.count / 64)
 
@@ -32,7 +32,7 @@ package struct PartitionSet: Hashable, Sendable {
         for index in words.indices { words[index] &= ~other.words[index] }
     }
 
-    /// Ascending.
+    /// The partitions in ascending order.
     package var elements: [Partition] {
         var elements: [Partition] = []
         for (index, word) in words.enumerated() {
@@ -50,7 +50,7 @@ package struct PartitionSet: Hashable, Sendable {
         1 << UInt64(partition.number % 64)
     }
 
-    /// The wire form: sixteen words.
+    /// Encodes the set as sixteen 64-bit words.
     package func write(to writer: inout ByteWriter) {
         for word in words { writer.write(word) }
     }

@@ -1,10 +1,12 @@
-/// The owner table as a pure function of the old table and the members (P1): distinct nodes, then
-/// hosts, then zones while there are enough; load in proportion to weight, first owners too; and as
-/// little movement as that allows.
+/// Replica placement: computes the owner table as a pure function of the previous table and the
+/// members (P1). A partition's replicas go to distinct nodes and, as far as possible, distinct
+/// hosts and zones. Replicas and preferred owners are balanced by weight, with as little data
+/// movement as that allows.
 enum Placement {
-    /// Indexes into `members`, which ascend by id; the first owner of each partition first.
+    /// Returns the owner table as indexes into `members`, which must be sorted by ID. Each
+    /// partition's preferred owner comes first.
     static func table(old: Topology?, members: [Member], replicas: Int) -> [UInt16] {
-        precondition(!members.isEmpty && replicas > 0, "\(members.count) members, \(replicas)×")
+        precondition(!members.isEmpty && replicas > 0, "cannot place \(replicas) replicas on \(members.count) members")
         let sites = Sites(members, replicas: replicas)
         let retained = old.map { Retained($0, sites: sites, members: members) }
         var assignment: Assignment
@@ -22,11 +24,11 @@ enum Placement {
     }
 }
 
-/// What of an old table can stay.
+/// The assignments of the previous owner table whose nodes are still eligible.
 private struct Retained {
-    /// Sites and holes by place.
+    /// The node index, or `unassigned`, at each position.
     var table: [UInt16] = []
-    /// The first owner of each partition, when it still is a site.
+    /// Each partition's previous preferred owner; nil if that node is no longer eligible.
     var first: [UInt16?] = []
 
     var isAnything: Bool { first.contains { $0 != nil } || table.contains { $0 != .max } }
@@ -40,7 +42,7 @@ private struct Retained {
         for partition in Partition.all {
             let owners = old.ownerIndexes(of: partition).map { siteOfOld[Int($0)] }
             first.append(owners.first ?? nil)
-            // A smaller replication factor keeps the preferred owners.
+            // If the replication factor shrinks, keep the most preferred owners.
             let kept = owners.compactMap { $0 }.prefix(sites.width)
             table += kept
             table += Array(repeating: Assignment.hole, count: sites.width - kept.count)

@@ -1,6 +1,7 @@
-/// Whole shares of a whole.
+/// Divides an integer total into integer shares by weight, with a lower and an upper bound on each
+/// share.
 enum Quota {
-    /// One who gets a share within bounds, and what it has now.
+    /// A recipient of a share: its weight, its bounds and the amount that it currently holds.
     struct Party {
         var weight: Int
         var least: Int
@@ -8,9 +9,9 @@ enum Quota {
         var current: Int
     }
 
-    /// Divides `total` in proportion to the weights, as far as the bounds allow. A share is its
-    /// exact value rounded down or up, and up first for those that hold more already: that way
-    /// rounding alone moves nothing.
+    /// Divides `total` in proportion to the weights, within the bounds. Each share is its exact
+    /// value rounded down or up. Participants that already hold more are rounded up first, so that
+    /// rounding alone moves no data.
     static func divide(_ total: Int, among parties: [Party]) -> [Int] {
         var shares: [Int?] = Array(repeating: nil, count: parties.count)
         while true {
@@ -24,7 +25,8 @@ enum Quota {
                 round(left, weight, open, parties, into: &shares)
                 break
             }
-            // The side that is further out is certain to end at its bound.
+            // Clamp the side with the larger total violation; those shares are certain to end at
+            // their bounds.
             let excess = over.reduce(0) {
                 $0 + left * parties[$1].weight - parties[$1].most * weight
             }

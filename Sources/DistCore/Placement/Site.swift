@@ -1,24 +1,26 @@
-/// A member as placement sees it. Zones and hosts are numbered in the order of their labels.
+/// A member reduced to the attributes that replica placement needs. Zones and hosts are numbered in
+/// label order.
 struct Site {
     let member: Int
     let weight: Int
     let zone: Int
-    /// A host lies in one zone; a member without a host label is a host of its own.
+    /// The host number. Each host is in one zone, and a member without a host label counts as its
+    /// own host.
     let host: Int
 }
 
-/// The members that may own something, and what their labels ask of every partition.
+/// The members that are eligible to own partitions, with their zones and hosts.
 struct Sites {
     let all: [Site]
-    /// How many there are in all, and which one each site is in.
+    /// The number of distinct zones and hosts, followed by the zone and host of each node.
     let zones: Int
     let hosts: Int
     let zoneOfSite: [Int]
     let hostOfSite: [Int]
-    /// Owners per partition.
+    /// Number of owners per partition.
     let width: Int
 
-    /// Members that leave own nothing, unless there is nobody else.
+    /// Leaving members are excluded, unless all members are leaving.
     init(_ members: [Member], replicas: Int) {
         let staying = members.indices.filter { members[$0].state != .leaving }
         let eligible = staying.isEmpty ? Array(members.indices) : staying
@@ -38,8 +40,8 @@ struct Sites {
         width = min(replicas, eligible.count)
     }
 
-    /// Zone, then host, then the id of a member that has no host label; no label holds a zero byte
-    /// that could make two of them one.
+    /// A label that identifies the member's host: its zone, its host label and, if that is empty,
+    /// its ID. The NUL separator is unambiguous, because labels never contain one.
     private static func hostLabel(_ member: Member) -> String {
         let own = member.host.isEmpty ? member.id.description : ""
         return [member.zone, member.host, own].joined(separator: "\0")

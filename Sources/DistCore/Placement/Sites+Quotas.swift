@@ -1,8 +1,9 @@
 extension Sites {
-    /// How many places each site should fill: proportional to weight, within what distinct nodes,
-    /// hosts and zones allow. The shares of the zones come first, then those of their hosts.
+    /// Returns each node's target number of replicas: proportional to its weight, within the limits
+    /// that distinct nodes, hosts and zones impose. The total is divided among zones, then hosts,
+    /// then nodes.
     ///
-    /// `load` is what each site fills now; it only decides how shares are rounded.
+    /// `load` is each node's current replica count and affects only rounding.
     func quotas(load: [Int]) -> [Int] {
         let total = width * Partition.count
         let zoneParties = (0..<zones).map { zone in party(ofZone: zone, load) }
@@ -31,7 +32,8 @@ extension Sites {
         (0..<hosts).filter { host in all.contains { $0.host == host && $0.zone == zone } }
     }
 
-    /// With enough hosts each holds a partition at most once, with few of them at least once.
+    /// Bounds a host's share: at most one replica per partition if there are enough hosts, and at
+    /// least one if there are few.
     private func party(ofHost host: Int, _ load: [Int]) -> Quota.Party {
         let sites = all.indices.filter { all[$0].host == host }
         return Quota.Party(

@@ -1,19 +1,21 @@
-/// One of the 16,384 hash slots of Redis Cluster, so that its clients can route to owners.
+/// One of the 16,384 hash slots, computed as in Redis Cluster so that cluster-aware Redis clients
+/// can route requests to owners.
 package struct Slot: Hashable, Comparable, Sendable {
     package let number: UInt16
 
     package static let count = 16_384
 
     package init(number: UInt16) {
-        precondition(Int(number) < Self.count, "slot \(number) of \(Self.count)")
+        precondition(Int(number) < Self.count, "slot \(number) is not below \(Self.count)")
         self.number = number
     }
 
     package init(of key: Key) { unsafe self.init(of: key.bytes.span.bytes) }
 
-    /// CRC16 (XMODEM) of the key, or of its `{hash tag}` when it has one that is not empty.
+    /// Computes the slot from the CRC16 (XMODEM) of the key, or of its `{hash tag}` if it has a
+    /// non-empty one.
     package init(of key: RawSpan) {
-        // One pass sums up the key and looks for the brace that hardly any key has.
+        // A single pass computes the CRC and detects a `{`, which few keys contain.
         let (crc, hasBrace) = CRC16.checksum(key)
         number = (hasBrace ? Self.taggedChecksum(key) : crc) & 16_383
     }
@@ -35,8 +37,8 @@ package struct Slot: Hashable, Comparable, Sendable {
     }
 }
 
-/// Sixteen contiguous slots: the virtual node of the ring, the unit of ownership, digest,
-/// transfer and repair.
+/// A range of sixteen contiguous slots, equivalent to a Dynamo partition or Riak vnode. It is the
+/// unit of ownership, digests, data transfer and anti-entropy.
 package struct Partition: Hashable, Comparable, Sendable {
     package let number: UInt16
 
@@ -44,7 +46,7 @@ package struct Partition: Hashable, Comparable, Sendable {
     package static let slots: UInt16 = 16
 
     package init(number: UInt16) {
-        precondition(Int(number) < Self.count, "partition \(number) of \(Self.count)")
+        precondition(Int(number) < Self.count, "partition \(number) is not below \(Self.count)")
         self.number = number
     }
 

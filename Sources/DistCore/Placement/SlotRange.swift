@@ -7,7 +7,7 @@ package struct SlotRange: Hashable, Sendable {
 }
 
 extension Topology {
-    /// As few ranges as there can be, ascending; together they are exactly slots 0 to 16,383.
+    /// Returns the fewest ranges that cover slots 0 to 16,383, in ascending order.
     package func slotRanges() -> [SlotRange] {
         var ranges: [SlotRange] = []
         var first = Slot(number: 0)

@@ -1,6 +1,6 @@
 extension Topology {
-    /// A hash over every field in a fixed order, the same on every node. Lengths go first, so that
-    /// no two topologies write the same bytes.
+    /// Hashes all fields of a topology in a fixed order, with the same result on every node.
+    /// Variable-length fields are length-prefixed, so distinct topologies have distinct encodings.
     static func digest(
         cluster: String, clusterID: NodeID, epoch: UInt64, replicas: Int, members: [Member],
         ownerTable: [UInt16]

@@ -1,20 +1,24 @@
-/// Who owns what, as one immutable value that is replaced whole (section 4).
+/// An immutable snapshot of the cluster's members and the owners of each partition. Every change
+/// produces a new topology with a higher epoch.
 package struct Topology: Hashable, Sendable {
     package let cluster: String
-    /// Set once when the cluster forms; clusters with different ids never merge (P5).
+    /// Assigned once, when the cluster forms. Clusters with different IDs never merge (P5).
     package let clusterID: NodeID
     package let epoch: UInt64
-    /// The replication factor asked for; fewer members mean fewer owners.
+    /// The configured replication factor. A cluster with fewer members has fewer owners per
+    /// partition.
     package let replicas: Int
-    /// Ascending by id.
+    /// The members, sorted by ID.
     package let members: [Member]
-    /// For each partition `ownersPerPartition` indexes into `members`, preferred owner first.
+    /// The preference lists: for each partition, `ownersPerPartition` indexes into `members`,
+    /// preferred owner first.
     package let ownerTable: [UInt16]
     package let ownersPerPartition: Int
-    /// Stands for the whole content on every node: what gossip carries beside the epoch (P3).
+    /// A hash of the entire topology. Gossip carries it with the epoch, so that nodes can detect a
+    /// mismatch (P3).
     package let digest: UInt64
 
-    /// Nil when the parts contradict each other, so a decoder may pass on whatever it read.
+    /// Returns nil if the fields are inconsistent, so a decoder can pass in unvalidated input.
     package init?(
         cluster: String, clusterID: NodeID, epoch: UInt64, replicas: Int, members: [Member],
         ownerTable: [UInt16]
@@ -37,7 +41,7 @@ package struct Topology: Hashable, Sendable {
             members: members, ownerTable: ownerTable)
     }
 
-    /// The first topology of a cluster (P5). Needs at least one member and no id twice.
+    /// Creates the first topology of a cluster (P5). Requires at least one member and distinct IDs.
     package static func forming(
         cluster: String, clusterID: NodeID, members: [Member], replicas: Int
     ) -> Topology {
@@ -45,7 +49,8 @@ package struct Topology: Hashable, Sendable {
             from: nil, cluster: cluster, clusterID: clusterID, members: members, replicas: replicas)
     }
 
-    /// The next epoch with these members: as few places move as balance allows (P1).
+    /// Returns the topology of the next epoch with these members, moving as few replicas as balance
+    /// allows (P1).
     package func changing(members: [Member]) -> Topology {
         Self.planned(
             from: self, cluster: cluster, clusterID: clusterID, members: members, replicas: replicas
@@ -61,12 +66,13 @@ package struct Topology: Hashable, Sendable {
             cluster: cluster, clusterID: clusterID, epoch: (old?.epoch ?? 0) + 1,
             replicas: replicas, members: members, ownerTable: table)
         guard let topology else {
-            preconditionFailure("\(members.count) members, \(replicas) replicas: no such topology")
+            preconditionFailure("placement produced an invalid topology for \(members.count) members and"
+                + " \(replicas) replicas")
         }
         return topology
     }
 
-    /// Owners are members, and no partition names one twice.
+    /// Whether every entry is a valid member index and no partition lists an owner twice.
     private static func areDistinct(_ table: [UInt16], width: Int, members: Int) -> Bool {
         for start in stride(from: 0, to: table.count, by: width) {
             for place in start..<start + width {
@@ -78,15 +84,15 @@ package struct Topology: Hashable, Sendable {
     }
 }
 
-/// Questions that every request asks. None of those on indexes allocates.
+/// Ownership lookups on the request path. Those that work with member indexes do not allocate.
 extension Topology {
-    /// Indexes into `members`, preferred owner first.
+    /// The partition's owners as indexes into `members`, preferred owner first.
     package func ownerIndexes(of partition: Partition) -> ArraySlice<UInt16> {
         let start = Int(partition.number) * ownersPerPartition
         return ownerTable[start..<start + ownersPerPartition]
     }
 
-    /// Preferred owner first.
+    /// The partition's preference list: its owners, preferred owner first.
     package func owners(of partition: Partition) -> [NodeID] {
         ownerIndexes(of: partition).map { members[Int($0)].id }
     }
@@ -96,7 +102,7 @@ extension Topology {
         return isOwner(position, of: partition)
     }
 
-    /// The index of a node in `members`; nil when it is no member.
+    /// The index of a node in `members`; nil if the node is not a member.
     package func position(of node: NodeID) -> Int? {
         var low = 0
         var high = members.count
@@ -109,13 +115,13 @@ extension Topology {
 
     package func member(_ node: NodeID) -> Member? { position(of: node).map { members[$0] } }
 
-    /// In ascending order.
+    /// The partitions that `node` owns, in ascending order.
     package func partitions(ownedBy node: NodeID) -> [Partition] {
         guard let position = position(of: node) else { return [] }
         return Partition.all.filter { isOwner(position, of: $0) }
     }
 
-    /// In ascending order.
+    /// The partitions that both nodes own, in ascending order.
     package func partitions(sharedBy one: NodeID, and other: NodeID) -> [Partition] {
         guard let one = position(of: one), let other = position(of: other) else { return [] }
         return Partition.all.filter { isOwner(one, of: $0) && isOwner(other, of: $0) }

@@ -1,12 +1,13 @@
-/// The first owner table of a cluster, by the wrap-around rule of McNaughton.
+/// Builds a cluster's initial owner table with McNaughton's wrap-around rule.
 ///
-/// Lay the quotas of all sites end to end, ordered by zone and host, and break the line into one
-/// row per replica: partition `p` is owned by column `p`. What is at most 1024 long meets no
-/// column twice, and what is at least 1024 long meets each. Quotas keep to those bounds, so nodes,
-/// hosts and zones are all as distinct as they can be, and every share is exact.
+/// The quotas of all nodes are laid end to end, ordered by zone and host, and the sequence is cut
+/// into one row of 1,024 columns per replica. Column `p` holds the owners of partition `p`. A run
+/// of at most 1,024 entries never covers a column twice, and a run of at least 1,024 covers every
+/// column. Quotas respect these bounds, so replicas are spread over nodes, hosts and zones as
+/// widely as possible, and every quota is met exactly.
 struct WrapLayout {
     private let sites: Sites
-    /// The site at each place, row after row.
+    /// The node index at each position, in row-major order.
     private var line: [UInt16]
 
     init(_ sites: Sites, quotas: [Int]) {
@@ -19,16 +20,16 @@ struct WrapLayout {
         for row in 0..<sites.width { shuffle(row) }
     }
 
-    /// Partition by partition, the order of owners without meaning.
+    /// The owner table by partition. The order of owners within a partition is arbitrary.
     var table: [UInt16] {
         (0..<Partition.count).flatMap { column in
             (0..<sites.width).map { line[$0 * Partition.count + column] }
         }
     }
 
-    /// Mixes the columns of a row, so that the partitions of one node share their other owners with
-    /// many nodes and a failure burdens all of them a little. A zone keeps its stretch of columns,
-    /// and a host that continues in another row keeps its exact place.
+    /// Shuffles a row, so that each node shares its partitions with many peers and the load of a
+    /// failure is spread over all of them. Each zone keeps its range of columns, and a host that
+    /// continues in another row keeps its exact positions.
     private mutating func shuffle(_ row: Int) {
         var generator = SeededGenerator(seed: UInt64(row))
         let end = (row + 1) * Partition.count
@@ -44,7 +45,8 @@ struct WrapLayout {
             if last == end, end < line.count {
                 while last > first, host(last - 1) == host(end) { last -= 1 }
             }
-            // Not the standard library's shuffle, which may change between compilers.
+            // Fisher–Yates by hand: the standard library's shuffle may change between Swift
+            // versions.
             for place in (first..<last).dropFirst() {
                 let other = first + Int(generator.next() % UInt64(place - first + 1))
                 line.swapAt(place, other)

@@ -1,7 +1,8 @@
-/// The sum of the entries that take part in one symbol. What both sides have falls out of the
-/// difference of their symbols, and a symbol with one entry left gives it away.
+/// One cell of a rateless invertible Bloom lookup table (IBLT): the XOR and count of the entries
+/// mapped to it. Subtracting two replicas' symbols cancels their common entries, and a symbol with
+/// a single entry left reveals that entry.
 package struct CodedSymbol: Hashable, Sendable {
-    /// Exclusive or of the entries, and of their checks.
+    /// The XOR of the entries; `checksum` is the XOR of their checksums.
     package internal(set) var sum: UInt64 = 0
     package internal(set) var check: UInt32 = 0
     package internal(set) var count: Int64 = 0
@@ -12,11 +13,11 @@ package struct CodedSymbol: Hashable, Sendable {
         self.count = count
     }
 
-    /// Nothing is left in it.
+    /// Whether all entries have cancelled out.
     var isEmpty: Bool { sum == 0 && check == 0 && count == 0 }
 
-    /// One entry is left, of either side. Chance takes something else for one once in 2³² times;
-    /// then the outcome names an entry that nobody has, and the next round finds what it missed.
+    /// Whether exactly one entry remains, from either replica. A false positive has probability
+    /// 2⁻³²; it yields a non-existent entry, and the next anti-entropy round finds what was missed.
     var isSingle: Bool { (count == 1 || count == -1) && check == Self.check(sum) }
 
     mutating func add(_ entry: UInt64, _ sign: Int64) {
@@ -35,16 +36,16 @@ package struct CodedSymbol: Hashable, Sendable {
         UInt32(truncatingIfNeeded: Mix.fold(entry ^ 0xe703_7ed1_a0b4_28db, 0x8ebc_6af0_9c88_c6e3))
     }
 
-    /// What both sides expect as the count of the symbol at `index` of so many entries, so that
-    /// only the small difference is sent.
+    /// The expected count of symbol `index` for a set of `entries` elements. Only the small
+    /// deviation from it is sent.
     static func expectedCount(_ index: Int, of entries: Int) -> Int64 {
         Int64(2 * entries / (2 + index))
     }
 }
 
 extension ByteWriter {
-    /// Symbols of a set with so many entries, the first of which is number `first`: twelve bytes
-    /// each and mostly one more.
+    /// Encodes consecutive symbols, starting at index `first`, of a set of `entries` elements. Each
+    /// takes 12 bytes plus a varint, usually of one byte.
     package mutating func write(_ symbols: [CodedSymbol], from first: Int, of entries: Int) {
         for (index, symbol) in symbols.enumerated() {
             write(symbol.sum)
@@ -53,7 +54,7 @@ extension ByteWriter {
         }
     }
 
-    /// Seven bits a byte, small ones of either sign first.
+    /// Writes a zigzag-encoded varint.
     private mutating func write(signed number: Int64) {
         var rest = UInt64(bitPattern: (number << 1) ^ (number >> 63))
         while rest > 0x7f {
@@ -65,7 +66,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// `count` symbols, the first of which is number `first` of a set of so many entries.
+    /// Decodes `count` symbols, starting at index `first`, of a set of `entries` elements.
     package mutating func readSymbols(
         from first: Int, count: Int, of entries: Int
     ) -> [CodedSymbol]? {
@@ -87,7 +88,7 @@ extension ByteReader {
             guard let byte = readUInt8() else { return nil }
             number |= UInt64(byte & 0x7f) << shift
             guard byte & 0x80 == 0 else { continue }
-            // One way to write each number: no empty last byte, no bits past the 64th.
+            // Reject non-canonical varints: a trailing zero byte, or bits beyond the 64th.
             if (byte == 0 && shift > 0) || (shift == 63 && byte > 1) { return nil }
             return Int64(bitPattern: number >> 1) ^ -Int64(bitPattern: number & 1)
         }

@@ -1,19 +1,19 @@
-/// A tree over the digests of the partitions that two owners share (A1): its root tells whether
-/// they differ at all, its 32 branches where to look, its leaves which partitions.
+/// A Merkle tree over the digests of the partitions that two replicas share, used for anti-entropy
+/// (A1). It has a root, 32 branches and one leaf per partition.
 ///
-/// Every comparison hashes with a salt of its own, so that eight bytes are enough: what chance
-/// takes for equal today it tells apart next time.
+/// Each comparison uses a new salt, so 8-byte hashes suffice: a difference hidden by a collision is
+/// found by the next comparison.
 package struct DigestTree: Sendable {
     package static let branches = 32
-    /// Partitions below a branch.
+    /// Number of partitions under each branch.
     package static let width = Partition.count / branches
 
-    /// What the two share, ascending.
+    /// The partitions that both replicas own, in ascending order.
     package let partitions: [Partition]
-    /// One hash per partition; 0 where the two owners do not share it.
+    /// One hash per partition; 0 for a partition that is not shared.
     private var leaves = [UInt64](repeating: 0, count: Partition.count)
 
-    /// - Parameter partitions: what the two share, ascending.
+    /// - Parameter partitions: the partitions that both replicas own, in ascending order.
     package init(
         salt: UInt64, of partitions: [Partition], _ digest: (Partition) -> PartitionDigest
     ) {
@@ -33,10 +33,10 @@ package struct DigestTree: Sendable {
         }
     }
 
-    /// 0 for a partition that is not shared.
+    /// The partition's hash; 0 if the partition is not shared.
     package func leaf(_ partition: Partition) -> UInt64 { leaves[Int(partition.number)] }
 
-    /// The two share nothing.
+    /// Whether the two replicas share no partition.
     package var isEmpty: Bool { partitions.isEmpty }
 
     package func isShared(_ partition: Partition) -> Bool { leaves[Int(partition.number)] != 0 }
@@ -48,7 +48,7 @@ package struct DigestTree: Sendable {
     ) -> UInt64 {
         let low = Mix.fold(digest.low ^ salt, seed ^ UInt64(partition.number))
         let high = Mix.fold(digest.high ^ seed, salt &+ digest.count)
-        // Never 0, which stands for nothing.
+        // Set the low bit, because 0 marks a partition that is not shared.
         return Mix.fold(low ^ seed, high ^ salt) | 1
     }
 }

@@ -1,5 +1,5 @@
-/// What stands for (key, version) while two owners reconcile: 64 bits under a salt that they draw
-/// for each exchange, so that nobody can make two entries alike and nothing stays hidden by chance.
+/// Computes the 64-bit ID of a (key, version) pair for set reconciliation. Each exchange uses a new
+/// random salt, so collisions cannot be prepared in advance and do not persist.
 package enum EntryName {
     package static func of(key: RawSpan, version: Version, salt: UInt64) -> UInt64 {
         of(PartitionDigest.fingerprint(key: key, version: version), salt: salt)

@@ -1,11 +1,11 @@
-/// What a partition holds, in 24 bytes that every merge updates in O(1) (A1).
+/// A 24-byte incremental hash of a partition's contents, which every write updates in O(1) (A1).
 ///
-/// The sum has no order, so owners that merged the same records along different ways agree, and
-/// taking a record out is a subtraction. Equal digests mean equal contents up to chance (2⁻¹²⁸).
+/// The digest is a sum of record fingerprints, so it does not depend on the order of writes, and
+/// removing a record is a subtraction. Different contents collide with probability 2⁻¹²⁸.
 package struct PartitionDigest: Hashable, Sendable {
-    /// Records summed up.
+    /// Number of records in the digest.
     package private(set) var count: UInt64
-    /// Σ fingerprint modulo 2¹²⁸, the lower and the higher half.
+    /// The low and high halves of the sum of all fingerprints, modulo 2¹²⁸.
     package private(set) var low: UInt64
     package private(set) var high: UInt64
 
@@ -21,24 +21,25 @@ package struct PartitionDigest: Hashable, Sendable {
         add(Self.fingerprint(key: key, version: version))
     }
 
-    /// Takes out what `add` put in. The caller knows that it is there.
+    /// Removes a record, which must have been added before.
     package mutating func remove(key: RawSpan, version: Version) {
         remove(Self.fingerprint(key: key, version: version))
     }
 
-    /// One key goes from one version to the next, and is read once for both.
+    /// Replaces one version of a key with another, hashing the key only once.
     package mutating func replace(key: RawSpan, old: Version, new: Version) {
         let hashes = Self.hashes(key)
         remove(Self.fingerprint(hashes, old))
         add(Self.fingerprint(hashes, new))
     }
 
-    /// 128 bits that stand for (key, version) on every node: the seeds never change.
+    /// The 128-bit hash of a (key, version) pair. The seeds are fixed, so it is the same on every
+    /// node.
     package static func fingerprint(key: RawSpan, version: Version) -> (low: UInt64, high: UInt64) {
         fingerprint(hashes(key), version)
     }
 
-    /// The digest of both contents together.
+    /// Adds another digest, giving the digest of the combined contents.
     package mutating func formSum(with other: PartitionDigest) {
         let total = count &+ other.count
         add((other.low, other.high))

@@ -1,37 +1,37 @@
-/// How the entries of one side get to the other: as coded symbols, a few more at a time, or as the
-/// plain list, when that is shorter (A2).
+/// How a replica sends its entries during set reconciliation: as a growing sequence of coded
+/// symbols, or as a full list if that is smaller (A2).
 package enum ReconciliationPlan: Hashable, Sendable {
     case list
-    /// So many symbols in all.
+    /// Send coded symbols until this many have been sent in total.
     case symbols(Int)
 
-    /// Below this many entries the list is short enough, and settles it at once.
+    /// Sets with fewer entries are sent as a list, which is small and needs only one round trip.
     package static let smallSet = 256
-    /// Bytes of an entry in a list, and about those of a symbol.
+    /// Encoded size in bytes of a list entry and, approximately, of a coded symbol.
     private static let entryBytes = 8
     private static let symbolBytes = 13
     private static let fewest = 8
 
-    /// What to send to a side that has `theirs` entries from one that has `ours`, when `sent`
-    /// symbols were not enough. The counts alone tell of a difference that is at least as large,
-    /// and `expected` ones save round trips.
+    /// Chooses what to send after `sent` symbols were not enough to decode. `ours` and `theirs` are
+    /// the entry counts of the two replicas, whose difference is a lower bound on the set
+    /// difference. `expected` is an estimate of the set difference, which saves round trips.
     package static func next(
         ours: Int, theirs: Int, sent: Int, expected: Int = 0
     ) -> ReconciliationPlan {
         guard ours >= smallSet else { return .list }
-        // Whatever is expected, the list is the shorter way when it is.
+        // Cap the estimate, so that it alone never forces the full list.
         let least = max(abs(ours - theirs), min(expected, ours / 4))
-        // A third more each time: a tenth too many in the mean, and few round trips.
+        // Growing by a third per round trip sends about 10 % too many symbols on average.
         let wanted = max(fewest, sent + max(fewest / 2, sent / 3), least + least * 2 / 5)
         return wanted * symbolBytes >= ours * entryBytes ? .list : .symbols(wanted)
     }
 
-    /// How many differences to expect, when so many of all partitions differ: those that lie
-    /// anywhere meet in some of them (Poisson).
+    /// Estimates the number of differing records when `differing` of `all` partitions differ,
+    /// assuming that differences are Poisson-distributed over partitions.
     package static func expectedDifferences(differing: Int, of all: Int) -> Int {
         guard differing > 0, all > 0 else { return 0 }
         let share = min(1, Double(differing) / Double(all))
-        // −ln(1 − share) / share, in its first terms.
+        // The first eight terms of the series for −ln(1 − share) / share.
         var (power, mean) = (1.0, 0.0)
         for term in 1...8 {
             mean += power / Double(term)
@@ -40,7 +40,7 @@ package enum ReconciliationPlan: Hashable, Sendable {
         return Int(Double(differing) * mean)
     }
 
-    /// What only one of two ascending lists has.
+    /// Returns the entries that occur in only one of two sorted lists.
     package static func difference(
         _ ours: [UInt64], _ theirs: [UInt64]
     ) -> (ours: [UInt64], theirs: [UInt64]) {

@@ -1,7 +1,7 @@
-/// When a pair of owners compares next: soon after a difference, and ever more rarely while there
-/// is none, up to once in ten minutes (A1).
+/// Schedules the anti-entropy comparisons between two replicas: soon after a difference, and with
+/// exponential backoff up to ten minutes while they agree (A1).
 package struct RepairPace: Hashable, Sendable {
-    /// The shortest pause between two comparisons, and the longest.
+    /// Bounds of the interval between two comparisons.
     private let shortest: Duration
     private let longest: Duration
     private var pause: Duration
@@ -16,25 +16,26 @@ package struct RepairPace: Hashable, Sendable {
         next = .start
     }
 
-    /// Nothing differed. Pauses double, so a quiet cluster is soon silent.
+    /// Schedules the next comparison after one that found no difference, and doubles the interval.
     package mutating func foundEqual(now: Instant, jitter: UInt64) {
         schedule(now: now, jitter: jitter)
         pause = min(longest, pause * 2)
     }
 
-    /// Something differed, or no answer came.
+    /// Resets the interval to its minimum after a comparison that found a difference or got no
+    /// reply.
     package mutating func foundDifference(now: Instant, jitter: UInt64) {
         pause = shortest
         schedule(now: now, jitter: jitter)
     }
 
-    /// The next comparison comes at the latest then.
+    /// Resets the interval and moves the next comparison to `latest` at the latest.
     package mutating func hasten(_ latest: Instant) {
         pause = shortest
         next = min(next, latest)
     }
 
-    /// A quarter of the pause more or less, so that nodes that started together drift apart.
+    /// Applies ±25 % jitter, so that nodes that started together do not compare at the same time.
     private mutating func schedule(now: Instant, jitter: UInt64) {
         let span = pause.wholeNanoseconds / 2
         let shift = span > 0 ? Int64(jitter % UInt64(span)) - span / 2 : 0
@@ -42,10 +43,11 @@ package struct RepairPace: Hashable, Sendable {
     }
 }
 
-/// Bytes that may be taken in per second: after a piece comes a pause in proportion.
+/// Limits a transfer to a number of bytes per second by pausing after each batch in proportion to
+/// its size.
 package struct ByteBudget: Hashable, Sendable {
     private let bytesPerSecond: Int
-    /// When the next piece may be asked for.
+    /// The earliest time at which the next batch may be requested.
     package private(set) var ready: Instant
 
     package init(bytesPerSecond: Int, now: Instant) {

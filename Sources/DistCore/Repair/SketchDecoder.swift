@@ -1,15 +1,17 @@
-/// Finds out from the other side's coded symbols what each side has that the other has not.
+/// Peeling decoder for a rateless IBLT: recovers the symmetric difference between the local set and
+/// a peer's set from the peer's coded symbols.
 package struct SketchDecoder: Sendable {
     private var own: SketchEncoder
-    /// The other side's symbols less this side's, and less what was found.
+    /// The peer's symbols minus the local symbols and the entries decoded so far.
     private var symbols: [CodedSymbol] = []
     private var found: [Found] = []
-    /// Symbols that may have one entry left.
+    /// Indexes of symbols that may be pure (hold exactly one entry).
     private var singles: [Int] = []
     private var known: Set<UInt64> = []
-    /// What was found makes no sense: an entry was found twice.
+    /// Whether decoding failed because the same entry was decoded twice.
     package private(set) var isBroken = false
 
+    /// An entry of the set difference, and the next symbol to subtract it from.
     private struct Found {
         let entry: UInt64
         let isTheirs: Bool
@@ -18,17 +20,19 @@ package struct SketchDecoder: Sendable {
 
     package init(_ entries: [UInt64]) { own = SketchEncoder(entries) }
 
-    /// Symbols taken in so far.
+    /// Number of symbols received so far.
     package var count: Int { symbols.count }
 
-    /// Nothing is left in any symbol: every entry takes part in the first.
+    /// Whether the entire difference has been decoded. Checking the first symbol suffices, because
+    /// every entry maps to it.
     package var isComplete: Bool { symbols.first?.isEmpty ?? false }
 
-    /// Entries that only the other side has, and those that only this side has, ascending.
+    /// The entries that only the peer has (`theirs`) and that only this replica has (`ours`),
+    /// sorted.
     package var theirs: [UInt64] { found.filter(\.isTheirs).map(\.entry).sorted() }
     package var ours: [UInt64] { found.filter { !$0.isTheirs }.map(\.entry).sorted() }
 
-    /// Takes in the other side's next symbols and finds what they tell.
+    /// Adds the peer's next symbols and decodes as many entries as possible.
     package mutating func add(_ next: [CodedSymbol]) {
         let start = symbols.count
         let end = start + next.count
@@ -54,7 +58,7 @@ package struct SketchDecoder: Sendable {
         apply(found.count - 1, before: symbols.count)
     }
 
-    /// Takes a found entry out of the symbols that it takes part in.
+    /// Subtracts a decoded entry from its remaining symbols below index `end`.
     private mutating func apply(_ number: Int, before end: Int) {
         let (entry, sign): (UInt64, Int64) = (
             found[number].entry, found[number].isTheirs ? -1 : 1

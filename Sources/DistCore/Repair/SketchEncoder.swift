@@ -1,17 +1,19 @@
-/// Makes as many coded symbols of a set as somebody wants: a rateless sketch (A2). Nobody has to
-/// guess how much two sets differ; 1.35 symbols for each difference are enough in the long run.
+/// Encoder for a rateless IBLT: produces any number of coded symbols for a set (A2). The size of
+/// the set difference need not be known in advance; decoding takes asymptotically 1.35 symbols per
+/// differing entry.
 package struct SketchEncoder: Sendable {
     package let entries: [UInt64]
     private var mappings: [SymbolMapping]
     package private(set) var symbols: [CodedSymbol] = []
 
-    /// The entries of a set, each once, in any order.
+    /// Creates an encoder for a set. The entries must be distinct and may be in any order.
     package init(_ entries: [UInt64]) {
         self.entries = entries
         mappings = entries.map { SymbolMapping($0) }
     }
 
-    /// Makes symbols until there are `count`. One step looks at every entry, so ask for many.
+    /// Generates symbols until there are `count`. Each call visits every entry, so request symbols
+    /// in large batches.
     package mutating func extend(to count: Int) {
         guard count > symbols.count else { return }
         symbols += repeatElement(CodedSymbol(), count: count - symbols.count)

@@ -1,21 +1,21 @@
-/// Which coded symbols an entry takes part in: the first one always, and later ones ever more
-/// rarely, the i-th with probability 1 / (1 + i/2) ("Practical Rateless Set Reconciliation",
-/// SIGCOMM 2024). Both sides draw the same numbers from the entry itself.
+/// Generates the indexes of the coded symbols that an entry maps to. Symbol i is chosen with
+/// probability 1 / (1 + i/2), so symbol 0 always is ("Practical Rateless Set Reconciliation",
+/// SIGCOMM 2024). The entry itself is the seed, so both replicas generate the same sequence.
 ///
-/// Only multiplication, division, square root and rounding of doubles, which IEEE 754 defines to
-/// the last bit: the same on every machine.
+/// Only floating-point operations that IEEE 754 defines exactly are used, so the result is the same
+/// on every machine.
 struct SymbolMapping: Sendable {
-    /// The next symbol that the entry takes part in.
+    /// Index of the next symbol that the entry maps to.
     private(set) var index: UInt64 = 0
     private var state: UInt64
 
-    /// Past every symbol that is ever made.
+    /// A sentinel index beyond every symbol that is ever generated.
     private static let never = UInt64(1) << 40
 
     init(_ entry: UInt64) { state = entry }
 
-    /// Goes on to the next symbol. The chance that none of the symbols up to j comes before it is
-    /// ((i + 1.5) / (j + 1.5))², so that a uniform number is turned into a distance.
+    /// Advances to the next symbol by inverse transform sampling: from index i, the probability of
+    /// skipping all symbols up to j is ((i + 1.5) / (j + 1.5))².
     mutating func advance() {
         state = Mix.fold(state ^ 0x9e37_79b9_7f4a_7c15, 0xda94_2042_e4dd_58b5)
         let uniform = (Double(state >> 11) + 1) * 0x1p-53

@@ -1,8 +1,8 @@
-/// How likely something is: whole millionths, so that it is the same on every machine.
+/// A probability, stored in integer millionths so that results are the same on every machine.
 package struct Chance: Hashable, Comparable, Sendable {
     package let millionths: UInt32
 
-    /// Nil above one.
+    /// Returns nil if the probability would exceed 1.
     package init?(millionths: UInt32) {
         guard millionths <= 1_000_000 else { return nil }
         self.millionths = millionths
@@ -17,14 +17,14 @@ package struct Chance: Hashable, Comparable, Sendable {
         left.millionths < right.millionths
     }
 
-    /// Whether it happens this time.
+    /// Returns true with this probability.
     package func happens(_ dice: inout SeededGenerator) -> Bool {
         millionths > 0 && dice.next() % 1_000_000 < UInt64(millionths)
     }
 }
 
 extension Chance: CustomStringConvertible {
-    /// `10%`, `0.5%`: at most four digits behind the point.
+    /// The probability as a percentage with at most four decimal places, such as `10%` or `0.5%`.
     package var description: String {
         let fraction = millionths % 10_000
         guard fraction > 0 else { return "\(millionths / 10_000)%" }
@@ -34,18 +34,18 @@ extension Chance: CustomStringConvertible {
     }
 }
 
-/// What goes wrong on purpose with the traffic between two nodes, in one direction.
+/// Network faults to inject into the traffic between two nodes, in one direction.
 package struct Faults: Hashable, Sendable {
-    /// Chances of one datagram or frame to get lost, or to come twice.
+    /// The probabilities that a datagram or frame is dropped or duplicated.
     package var drop = Chance.never
     package var duplicate = Chance.never
-    /// How much later everything comes, give or take the jitter.
+    /// Latency added to every message, varied by up to ±`jitter`.
     package var delay = Duration.zero
     package var jitter = Duration.zero
-    /// Nothing passes, and no connection is made.
+    /// Whether the link is partitioned: no traffic passes and no connection can be opened.
     package var isCut = false
 
-    /// More delay than this is refused, and more jitter.
+    /// The upper limit for both `delay` and `jitter`.
     package static let longestDelay = Duration.seconds(3600)
 
     package init() {}
@@ -53,7 +53,7 @@ package struct Faults: Hashable, Sendable {
     package static let none = Faults()
 }
 
-/// Ways between a node and its peers, as the node sees them.
+/// The traffic directions that a fault applies to, relative to the node that injects it.
 package struct ChaosDirections: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
@@ -74,27 +74,27 @@ extension ChaosDirections: CustomStringConvertible {
     }
 }
 
-/// What a client asks of the fault injection of one node.
+/// A client request to show, set or remove the injected faults of one node.
 package enum ChaosRequest: Hashable, Sendable {
     case show
-    /// Takes the place of what was said before for the same peer and direction. What is said for
-    /// one peer goes before what is said for all, which is a nil name. Ends by itself after the
-    /// time, if there is one.
+    /// Sets the faults for a peer and direction, replacing any earlier rule for them. A nil peer
+    /// means all peers, and a rule for a specific peer takes precedence. The rule expires after
+    /// `duration`, if one is given.
     case set(Faults, peer: String?, ChaosDirections, lasting: Duration?)
-    /// Forgets what was said for one peer, or everything.
+    /// Removes the rules for one peer, or all rules if `peer` is nil.
     case heal(peer: String?)
 
-    /// The longest that faults may last which end by themselves.
+    /// The upper limit for a rule's duration.
     package static let longestTime = Duration.seconds(30 * 86_400)
 }
 
-/// Faults that are at work now.
+/// An active fault injection rule.
 package struct ChaosRule: Hashable, Sendable {
-    /// Nil for all peers.
+    /// The name of the affected peer; nil for all peers.
     package var peer: String?
     package var directions: ChaosDirections
     package var faults: Faults
-    /// In whole milliseconds; nil for no end.
+    /// Time until the rule expires, in whole milliseconds; nil if it never expires.
     package var remaining: Duration?
 
     package init(
@@ -107,20 +107,20 @@ package struct ChaosRule: Hashable, Sendable {
     }
 }
 
-/// What fault injection did since the node started: datagrams and frames.
+/// Counts of the datagrams and frames affected by fault injection since the node started.
 package struct ChaosCounts: Hashable, Sendable {
     package var dropped: UInt64 = 0
     package var delayed: UInt64 = 0
     package var duplicated: UInt64 = 0
-    /// Lost because too much was held back already.
+    /// Messages dropped because the buffer for delayed messages was full.
     package var overflowed: UInt64 = 0
-    /// Bytes that are held back now.
+    /// Bytes currently in the buffer for delayed messages.
     package var heldBytes = 0
 
     package init() {}
 }
 
-/// How the fault injection of one node stands.
+/// The active fault injection rules and the counters of one node.
 package struct ChaosReport: Hashable, Sendable {
     package var rules: [ChaosRule]
     package var counts: ChaosCounts

@@ -29,7 +29,7 @@ package struct CollectionPage: Hashable, Sendable {
         return .array(fields)
     }
 
-    /// Nil for a reply that is not a page.
+    /// Decodes a page. Returns nil if the reply is not one.
     package init?(_ reply: OperationReply) {
         let fields = reply.elements
         guard fields.count == 2 || fields.count == 6, case .bytes(let bytes) = fields[0] else {

@@ -1,9 +1,10 @@
-/// A request for one page of a chunked collection, which a node reassembles for a client
-/// (docs/decisions/0057). It travels as a read-only atomic command on the collection's key.
+/// A request for one page of a chunked collection, which a node reassembles for a client (decision
+/// 0057). It is sent as a read-only atomic command on the collection's key.
 ///
-/// The *root* is the record under that key, which names the chunks. Chunks are immutable, so all
+/// The *root* is the record under that key, which lists the chunks. Chunks are immutable, so all
 /// pages of one root form one version of the collection, and the node keeps no state between them.
 package struct CollectionRead: Hashable, Sendable {
+    /// The content type and value of a collection's root record.
     package struct Root: Hashable, Sendable {
         package let contentType: ContentType
         package let bytes: [UInt8]
@@ -17,14 +18,15 @@ package struct CollectionRead: Hashable, Sendable {
     /// Upper bound on `maxBytes`: a page must fit into one frame between nodes.
     package static let maxPageSize = 8 << 20
 
-    /// Nil asks the node to read the current root at QUORUM and to return it with the first page.
+    /// The root to read. If nil, the node reads the current root at QUORUM and returns it with the
+    /// first page.
     package let root: Root?
     /// 0 for the first page, then `CollectionPage.next`.
     package let cursor: Int
-    /// A page is larger only if a single chunk is.
+    /// The page size limit in bytes. A page exceeds it only if a single chunk does.
     package let maxBytes: Int
 
-    /// The leading space keeps it apart from the names of Redis commands.
+    /// The command name. The leading space prevents a collision with Redis command names.
     fileprivate static let name = Array(" reassemble".utf8)
 
     package init(root: Root?, cursor: Int, maxBytes: Int) {
@@ -33,7 +35,7 @@ package struct CollectionRead: Hashable, Sendable {
         self.maxBytes = min(maxBytes, Self.maxPageSize)
     }
 
-    /// Nil for any other command, and for invalid arguments.
+    /// Parses an atomic command. Returns nil for any other command, and for invalid arguments.
     package init?(_ command: Operation) {
         let arguments = command.words
         guard command.isCollectionRead, arguments.count == 3 || arguments.count == 5,

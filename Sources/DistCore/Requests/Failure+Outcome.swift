@@ -4,7 +4,7 @@
 ///
 /// To report a failure as part of another one, use its `cause`, never its `message`.
 extension Failure {
-    /// What a failed request did to the stored data.
+    /// The effect of a failed request on the stored data.
     package enum Outcome: CaseIterable, Hashable, Sendable {
         /// The request changed nothing and never will.
         case notApplied
@@ -25,6 +25,8 @@ extension Failure {
         }
     }
 
+    /// Creates a failure whose message is `cause; outcome`.
+    ///
     /// - Parameter cause: What went wrong. It must not say whether anything was applied.
     package init(
         _ code: Code, cause: String, outcome: Outcome, version: Version? = nil,
@@ -45,19 +47,21 @@ extension Failure {
         return stated
     }
 
-    /// The same cause with another outcome, for a caller that knows more about the request.
+    /// Returns a failure with the same cause and another outcome, for a caller that knows more
+    /// about the request.
     package func with(_ outcome: Outcome) -> Failure {
         Failure(code, cause: cause, outcome: outcome, version: version, epoch: epoch)
     }
 
-    /// This failure for a request that may have been applied, for example by an earlier attempt.
+    /// A copy of this failure for a request that may have been applied, for example by an earlier
+    /// attempt.
     package var indefinite: Failure { with(isDefinite ? .unknown : outcome) }
 
     /// The outcome in the last clause of the message, and the position of the semicolon before it.
     private var statedOutcome: (outcome: Outcome, start: String.Index)? {
         guard let start = message.lastIndex(of: ";") else { return nil }
         let clause = message[start...].dropFirst(2)
-        // Definite failures choose their verb: nothing was sent, deleted, searched and so on.
+        // The verb of this clause varies: nothing was sent, deleted, searched and so on.
         if clause.starts(with: "nothing was ") { return (.notApplied, start) }
         return Outcome.allCases.first { clause.starts(with: $0.clause) }.map { ($0, start) }
     }

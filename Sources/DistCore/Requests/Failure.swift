@@ -1,53 +1,66 @@
-/// Why a request did not succeed, and whether it certainly changed nothing (W4).
+/// The error of a failed request: a stable code, a message, and whether the request may have been
+/// applied.
 public struct GrepvineFailure: Error, Hashable, Sendable {
-    /// Stable; new codes may appear, so code that switches needs a default.
+    /// A stable, machine-readable error code. Later releases may add codes, so a `switch` needs a
+    /// `default` case.
     public struct Code: RawRepresentable, Hashable, Sendable {
+        /// The code as it appears in messages and HTTP responses, such as `timed-out`.
         public let rawValue: String
 
+        /// Creates a code from its string form. Unknown codes are accepted.
         public init(rawValue: String) { self.rawValue = rawValue }
 
-        /// Fewer live owners than the level needs: nothing was sent (W5).
+        /// Fewer replicas are live than the consistency level requires.
         public static let unavailable = Code(rawValue: "unavailable")
-        /// The level was not reached in time (W4).
+        /// The request did not reach its consistency level before the deadline.
         public static let timedOut = Code(rawValue: "timed-out")
-        /// A bound was reached: try again later (W6).
+        /// A node reached a limit on memory, disk space or pending requests. Retry later.
         public static let overloaded = Code(rawValue: "overloaded")
-        /// Owners were heard, but none has the version that the reader knows of (R4).
+        /// Replicas replied, but none has the minimum version that the read requires.
         public static let stale = Code(rawValue: "stale")
-        /// The node has no topology yet, or is still starting.
+        /// The node is still starting or has no topology yet.
         public static let notReady = Code(rawValue: "not-ready")
+        /// The node does not hold a replica of the key's partition. See `epoch`.
         public static let notOwner = Code(rawValue: "not-owner")
-        /// The caller did not prove that it may do that.
+        /// The caller is not authorised to make this request.
         public static let unauthorized = Code(rawValue: "unauthorized")
-        /// The node was started without what the request needs.
+        /// The request needs a feature that was not enabled when the node started.
         public static let notEnabled = Code(rawValue: "not-enabled")
+        /// The node belongs to a different cluster.
         public static let wrongCluster = Code(rawValue: "wrong-cluster")
+        /// A key, value, request or reply exceeds a size limit.
         public static let tooLarge = Code(rawValue: "too-large")
+        /// The request is malformed or has an invalid argument.
         public static let badRequest = Code(rawValue: "bad-request")
+        /// The grep pattern is invalid.
         public static let badPattern = Code(rawValue: "bad-pattern")
-        /// A cursor that this cluster did not make, or not for this query (G1).
+        /// The grep cursor was not issued by this cluster, or belongs to a different query.
         public static let badCursor = Code(rawValue: "bad-cursor")
-        /// Owners refused the stamp of a write as too far ahead of their time (V3).
+        /// Replicas rejected a write because its timestamp is too far ahead of their clocks.
         public static let clockSkew = Code(rawValue: "clock-skew")
-        /// Other writers kept winning.
+        /// The request lost repeatedly to concurrent writes to the same key.
         public static let conflict = Code(rawValue: "conflict")
-        /// The connection ended before an answer came.
+        /// The connection closed before the reply arrived.
         public static let disconnected = Code(rawValue: "disconnected")
+        /// The request was cancelled before it completed.
         public static let cancelled = Code(rawValue: "cancelled")
+        /// The node does not know the grep stream, for example because it has ended.
         public static let unknownStream = Code(rawValue: "unknown-stream")
     }
 
+    /// The kind of failure. Match on this rather than on `message`.
     public var code: Code
-    /// For people: names the value and the limit, and says what to do.
+    /// A human-readable explanation, including the offending value and the limit where they apply.
     public var message: String
-    /// The operation certainly did not happen and will not.
+    /// True if the request was not applied and never will be. If false, it may have been applied.
     public let isDefinite: Bool
-    /// The version of a write that may have happened: retrying with it is idempotent. Nil when the
-    /// node that stamped it was not heard of any more.
+    /// The version of a write that may have been applied. A retry with this version is idempotent.
+    /// Nil if the node that assigned the version did not reply.
     public var version: GrepvineVersion?
-    /// The topology epoch of the node that refused as no owner.
+    /// The topology epoch of the node that rejected the request because it does not own the key.
     public var epoch: UInt64?
 
+    /// Creates a failure. By default it is definite, meaning that the request was not applied.
     public init(
         _ code: Code, _ message: String, isDefinite: Bool = true, version: GrepvineVersion? = nil,
         epoch: UInt64? = nil
@@ -61,5 +74,6 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
 }
 
 extension Failure: CustomStringConvertible {
+    /// The code and the message, as `code: message`.
     public var description: String { "\(code.rawValue): \(message)" }
 }

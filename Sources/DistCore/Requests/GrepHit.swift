@@ -1,20 +1,23 @@
-/// One document with at least one hit. Hits are ordered by key, lines by number (G1).
+/// The grep result for one document (the value of one key). Hits are returned in key order.
 public struct GrepHit: Hashable, Sendable {
-    /// One line, matching or context.
+    /// A matching line or a context line of a document.
     public struct Line: Hashable, Sendable {
-        /// From 1.
+        /// The line number, starting at 1.
         public var number: Int
-        /// Where the line begins in the document, in bytes.
+        /// The byte offset of the start of the line in the document.
         public var offset: Int
-        /// Without its line feed.
+        /// The bytes of the line, without its line feed.
         public var text: [UInt8]
+        /// True for a line that the query selected, false for a context line.
         public var isMatch: Bool
-        /// Byte ranges in `text` that match, ascending, not overlapping. Empty for context, but
-        /// not for the context of an inverted search, in which it is the context that matches.
+        /// The byte ranges in `text` that match the pattern, ascending and non-overlapping. Empty
+        /// for context lines, except in an inverted search, where the context lines are the ones
+        /// that match.
         public var matches: [Range<Int>]
-        /// A line feed follows: false only for the last line of a document without a final one.
+        /// Whether the line ends with a line feed. Only the last line of a document can lack one.
         public var hasLineFeed: Bool
 
+        /// Creates a line.
         public init(
             number: Int, offset: Int, text: [UInt8], isMatch: Bool, matches: [Range<Int>] = [],
             hasLineFeed: Bool = true
@@ -28,17 +31,23 @@ public struct GrepHit: Hashable, Sendable {
         }
     }
 
+    /// The key of the document.
     public var key: GrepvineKey
+    /// The version of the document that was searched.
     public var version: GrepvineVersion
-    /// Matching lines in the document, up to the limit per document.
+    /// The number of matching lines, up to `GrepQuery.limitPerDocument`.
     public var matchingLines: Int
-    /// Matches in these lines. Only lines and counts of matches know it, else it is 0.
+    /// The number of individual matches in the matching lines. It is 0 unless the query's output is
+    /// `lines` or `matchCounts`.
     public var matches: Int
-    /// Empty unless the output is lines.
+    /// The matching lines and their context, in line order. Empty unless the query's output is
+    /// `lines`.
     public var lines: [Line]
-    /// Where the first NUL byte is, when the search noticed it.
+    /// The byte offset of the document's first NUL byte, or nil if the search detected none. See
+    /// `GrepQuery.BinaryMode`.
     public var binaryOffset: Int?
 
+    /// Creates a hit.
     public init(
         key: GrepvineKey, version: GrepvineVersion, matchingLines: Int, matches: Int = 0,
         lines: [Line] = [],

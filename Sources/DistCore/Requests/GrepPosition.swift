@@ -1,9 +1,10 @@
-/// How far the pages of a grep have come: what was returned last (G1).
+/// The position at which a paginated grep resumes: the last result of the previous page (G1).
 package struct GrepPosition: Hashable, Sendable {
     package var key: Key
-    /// The last matching line that was returned of this document; 0 when it has nothing more.
+    /// The number of the last matching line returned from this document; 0 if the document has no
+    /// further matches.
     package var line: Int
-    /// Matching lines of this document that were returned, on all pages.
+    /// How many matching lines of this document were returned on all pages so far.
     package var matchingLines: Int
 
     package init(key: Key, line: Int = 0, matchingLines: Int = 0) {

@@ -1,89 +1,110 @@
-/// One question to every document of the cluster.
+/// A line-oriented search of all values in the cluster. Each value is treated as a document, as
+/// ripgrep treats a file. Flags in parentheses name the equivalent ripgrep option.
 public struct GrepQuery: Hashable, Sendable {
-    /// How the pattern is read and compared.
+    /// Options that control how the pattern is interpreted and matched. All are off by default.
     public struct Options: Hashable, Sendable {
-        /// The pattern is text, not a regular expression (`-F`).
+        /// Treats the pattern as a literal string instead of a regular expression (`-F`).
         public var isLiteral = false
-        /// Unicode simple case folding (`-i`).
+        /// Matches case-insensitively, using Unicode simple case folding (`-i`).
         public var ignoresCase = false
-        /// A match must begin and end at word boundaries (`-w`).
+        /// Requires a match to begin and end at word boundaries (`-w`).
         public var wholeWords = false
-        /// Lines that do not match are the hits (`-v`).
+        /// Selects the lines that do not match the pattern (`-v`).
         public var inverted = false
-        /// A carriage return before a line feed belongs to the line's end (`--crlf`).
+        /// Treats a carriage return before a line feed as part of the line terminator (`--crlf`).
         public var endsLinesWithCRLF = false
 
+        /// Creates options with every option off.
         public init() {}
     }
 
-    /// What a hit carries.
+    /// The information that each `GrepHit` contains.
     public enum Output: UInt8, Sendable {
-        /// Matching lines with their context.
+        /// The matching lines and their context.
         case lines = 0
-        /// Only how many lines match (`-c`).
+        /// Only the number of matching lines in each document (`-c`).
         case counts = 1
-        /// Only that some line matches (`-l`).
+        /// Only the keys of documents that have a matching line (`-l`).
         case keys = 2
-        /// Only how many matches there are, several of them on one line (`--count-matches`).
+        /// Only the number of matches in each document, counting every match on a line
+        /// (`--count-matches`).
         case matchCounts = 3
-        /// Only that no line matches (`--files-without-match`).
+        /// Only the keys of documents that have no matching line (`--files-without-match`).
         case keysWithoutMatch = 4
     }
 
-    /// What becomes of documents that hold a NUL byte, as ripgrep has it.
+    /// How to search binary documents, which are those that contain a NUL byte. The modes follow
+    /// ripgrep.
     public enum Binary: UInt8, Sendable {
-        /// Binary documents are searched as text (`-a`).
+        /// Searches binary documents as if they were text (`-a`).
         case isText = 0
-        /// The search of a document ends where its NUL byte is noticed: what files that ripgrep
-        /// finds by itself get.
+        /// Stops searching a document when a NUL byte is detected. This is ripgrep's default for
+        /// files that it finds in a directory.
         case isSkipped = 1
-        /// A NUL byte ends a line; of the first hit behind it only the fact is reported
-        /// (`--binary`): what files that are named get.
+        /// Treats NUL as a line terminator, and reports only that a match exists after it, not the
+        /// line (`--binary`). This is ripgrep's default for files named on the command line.
         case isReported = 2
-        /// A NUL byte ends a line and is like any other line's end.
+        /// Treats NUL as an ordinary line terminator and returns all matching lines.
         case endsLines = 3
     }
 
+    /// The regular expression to search for, or a literal string if `options.isLiteral` is set.
     public var pattern: String
+    /// The matching options. All are off by default.
     public var options = Options()
+    /// The information to return for each document. The default is `lines`.
     public var output = Output.lines
+    /// How to search documents that contain a NUL byte. The default is `text`.
     public var binary = Binary.isText
-    /// Lines of context before and after each matching line.
+    /// The number of context lines before each matching line (`-B`). The default is 0.
     public var before = 0
+    /// The number of context lines after each matching line (`-A`). The default is 0.
     public var after = 0
-    /// Only keys that begin with these bytes.
+    /// Restricts the search to keys that begin with these bytes. The default, an empty prefix,
+    /// selects all keys.
     public var keyPrefix: [UInt8] = []
-    /// Which other documents are not searched.
+    /// Further conditions that a document must meet to be searched. The default has none.
     public var filter = GrepFilter()
-    /// Stop after this many matching lines (documents, when the output has no lines).
+    /// The maximum number of matching lines per page, or of documents if `output` is not `lines`.
+    /// The default, nil, sets no limit.
     public var limit: Int?
-    /// Stop in each document after this many matching lines (`-m`).
+    /// The maximum number of matching lines per document (`-m`). The default, nil, sets no limit.
     public var limitPerDocument: Int?
-    /// Go on behind the page that ended with this `GrepSummary.cursor` (G1).
+    /// The `GrepSummary.cursor` of the previous page, to resume after that page. The default, nil,
+    /// requests the first page.
     public var cursor: String?
-    /// Bytes that each node may look at for this query; a node may allow less (G3).
+    /// The maximum number of bytes that each node may scan for this query. A node's own limit
+    /// applies if it is lower or this is nil. If the limit is reached, the result is marked
+    /// incomplete.
     public var maxBytes: Int?
-    /// Bytes of hits in the answer: the page ends before the document that would be too much (G3).
+    /// The approximate maximum size of a page's hits in bytes. The page ends, with a cursor, before
+    /// the first document that would exceed it. The default, nil, sets no limit.
     public var maxAnswer: Int?
-    /// What the asker has seen: partitions are searched at owners that have got that, or something
-    /// newer (G4). It is no part of the question, so pages may differ in it.
+    /// Versions that the search must reflect, for read-your-writes consistency. Each partition is
+    /// searched on a replica that has these versions or newer ones, or else is reported as `stale`.
+    /// The list may change between pages. It is limited by `maxKeyVersions` and
+    /// `maxKeyVersionBytes`.
     public var atLeast: [Seen] = []
 
+    /// Creates a query for `pattern` with default settings.
     public init(_ pattern: String) { self.pattern = pattern }
 }
 
 extension GrepQuery {
-    /// A version of a key that somebody has seen.
+    /// A key and a version of it that the client has read or written. See `GrepQuery.atLeast`.
     public struct Seen: Hashable, Sendable {
+        /// The key that was read or written.
         public var key: GrepvineKey
+        /// The minimum version of the key that the search must reflect.
         public var version: GrepvineVersion
 
+        /// Creates a pair of a key and a version.
         public init(_ key: GrepvineKey, _ version: GrepvineVersion) {
             self.key = key
             self.version = version
         }
 
-        /// Parses `KEY=VERSION`. A key may hold a `=`, a version does not.
+        /// Parses `KEY=VERSION`, splitting at the last `=` because only the key may contain one.
         package init?(_ text: [UInt8]) {
             guard let place = text.lastIndex(of: UInt8(ascii: "=")),
                 (1...Key.longest).contains(place),
@@ -93,67 +114,77 @@ extension GrepQuery {
         }
     }
 
-    /// How many versions a query may name, and bytes of their keys: owners look all of them up.
+    /// The maximum number of elements in `atLeast`: 10,000. Replicas look up every one of them.
     public static let mostSeen = 10_000
+    /// The maximum total length of the keys in `atLeast`: 1 MiB.
     public static let mostSeenBytes = 1 << 20
 
-    /// Throws when it names more than that.
+    /// Throws a `tooLarge` failure if `atLeast` exceeds either of its limits.
     package func checkSeen() throws(Failure) {
         guard atLeast.count <= Self.mostSeen else {
             throw Failure(
                 .tooLarge,
-                "the query names \(atLeast.count) versions, the limit is \(Self.mostSeen); nothing"
-                    + " was searched")
+                "the query requires \(atLeast.count) key versions, the limit is"
+                    + " \(Self.mostSeen); nothing was searched")
         }
         let bytes = atLeast.reduce(0) { $0 + $1.key.bytes.count }
         guard bytes <= Self.mostSeenBytes else {
             throw Failure(
                 .tooLarge,
-                "the query names versions of keys of \(bytes) bytes, the limit is"
-                    + " \(Self.mostSeenBytes); nothing was searched")
+                "the keys of the query's required versions total \(bytes) bytes, the"
+                    + " limit is \(Self.mostSeenBytes); nothing was searched")
         }
     }
 }
 
-/// What a document must be for its content to be searched at all. All conditions must hold.
+/// Conditions that select the documents to search. A document is searched only if it meets all of
+/// them. By default there are none.
 public struct GrepFilter: Hashable, Sendable {
-    /// Globs for keys as ripgrep's `-g` has them for paths: the last that matches decides, one
-    /// that begins with `!` keeps a key out.
+    /// Glob patterns for keys, like ripgrep's `-g` for paths. The last matching glob decides, and a
+    /// glob that begins with `!` excludes the key. At most `maxGlobs` globs of `maxTextLength`
+    /// bytes each are allowed.
     public var globs: [String] = []
+    /// Selects documents with this content type.
     public var contentType: GrepvineContentType?
-    /// Only documents that were written at this time or later.
+    /// Selects documents that were last written at or after this time.
     public var notBefore: GrepvineTime?
-    /// Only documents that were written at most so long ago, as the node counts that is asked. It
-    /// goes before `notBefore`.
+    /// Selects documents that were last written at most this long ago, by the clock of the node
+    /// that receives the query. It overrides `notBefore`.
     public var newerThan: Duration?
-    /// Only JSON documents in which this path leads to something, or to a value that compares as
-    /// asked: `$.user.name`, `$.items[*].price > 10`. Several with `&&` between them must all hold.
+    /// Selects JSON documents in which a path exists (`$.user.name`) or satisfies a comparison
+    /// (`$.items[*].price > 10`). Join conditions with `&&` to require all of them. At most
+    /// `maxTextLength` bytes are allowed.
     public var jsonPath: String?
 
-    /// More globs than this are refused, and longer texts.
+    /// The maximum number of `globs`: 64.
     public static let mostGlobs = 64
+    /// The maximum length of each glob and of `jsonPath`: 1,024 bytes of UTF-8.
     public static let longestText = 1024
 
+    /// Creates a filter that selects every document.
     public init() {}
 }
 
-/// How much of the cluster a grep covered: never silently fewer hits (G2).
+/// The final status of a grep: its coverage, its statistics and the cursor for the next page. Check
+/// `isComplete`: a grep that could not search every partition returns partial results and reports
+/// that here.
 public struct GrepSummary: Hashable, Sendable {
-    /// Why something is missing.
+    /// A reason that a grep's results are incomplete.
     public enum Reason: UInt8, CaseIterable, Hashable, Sendable {
-        /// No live owner in sync could be asked.
+        /// A partition had no reachable replica that was in sync.
         case unreachable = 0
-        /// The time was over.
+        /// The query timed out.
         case deadline = 1
-        /// A node looked at as many bytes as it may for one query, or found a document whose lines
-        /// fit no answer.
+        /// A node reached its limit on bytes scanned per query, or a document's matching lines were
+        /// too large for a reply.
         case bytes = 2
-        /// The owners run as many searches as they take.
+        /// A partition's replicas were at their limit of concurrent searches.
         case overloaded = 3
-        /// All live owners may have missed writes, or lack what the query names (G4).
+        /// All live replicas of a partition may have missed writes, or lack a version listed in
+        /// `GrepQuery.atLeast`.
         case stale = 4
 
-        /// Stable, for programs.
+        /// A stable, machine-readable name, equal to the name of the case.
         public var name: String {
             switch self {
             case .unreachable: "unreachable"
@@ -165,26 +196,35 @@ public struct GrepSummary: Hashable, Sendable {
         }
     }
 
-    /// Every partition was searched once, on a live owner that is in sync.
+    /// Whether the results are complete: no partition was left out because of a failure or a
+    /// resource limit. Further pages may still exist; see `cursor`.
     public var isComplete: Bool { missing.isEmpty && reasons.isEmpty }
-    /// Partitions that were not searched to their end.
+    /// Partitions that were not searched completely.
     package var missing: [Partition] = []
-    /// How many of the 1,024 partitions were not searched to their end.
+    /// The number of partitions, out of 1,024, that were not searched completely.
     public var missingPartitions: Int { missing.count }
+    /// The reasons that the results are incomplete; empty if they are complete.
     public var reasons: Set<Reason> = []
-    /// The names of the reasons, always in the same order.
+    /// The names of `reasons`, in the order of `IncompleteReason.allCases`.
     public var reasonNames: [String] { Reason.allCases.filter(reasons.contains).map(\.name) }
-    /// The deadline passed before everything was searched.
+    /// Whether the query timed out before the search finished.
     public var deadlinePassed: Bool { reasons.contains(.deadline) }
-    /// More hits exist than the limit, or the bytes of an answer, allowed.
+    /// Whether the page was cut short by `GrepQuery.limit` or `GrepQuery.maxReplyBytes`, so that
+    /// more hits exist.
     public var limitReached = false
-    /// What the next page begins with, when the limit was reached or the time was over: give it
-    /// back as `GrepQuery.cursor` to any node. The query must be the same, its budgets may differ.
+    /// An opaque cursor for the next page, set if a limit was reached or the query timed out. Pass
+    /// it as `GrepQuery.cursor` to any node. The query must be the same, but its size limits and
+    /// timeout may differ.
     public var cursor: String?
+    /// The number of documents examined individually, summed over all nodes. Documents that an
+    /// index or a literal scan ruled out are not counted.
     public var documentsSearched: UInt64 = 0
+    /// The number of bytes scanned, summed over all nodes. Bytes that an index ruled out are not
+    /// counted.
     public var bytesSearched: UInt64 = 0
-    /// What each node that finished its part did for it.
+    /// Statistics from each node that completed its share of the search.
     package var searches: [NodeSearch] = []
 
+    /// Creates the summary of a complete search of no documents.
     public init() {}
 }

@@ -1,13 +1,14 @@
-/// How one node is doing, in its own words.
+/// A node's own report of its health and memory use.
 package struct NodeCondition: Hashable, Sendable {
-    /// What is wrong with it, the worst only; nil when nothing is.
+    /// A description of the node's most severe problem; nil if it is healthy.
     package var complaint: String?
-    /// Keys with a value.
+    /// Number of keys that have a value.
     package var keys = 0
-    /// Bytes of live records and indexes, and how many there may be; nil for no bound.
+    /// Bytes used by live records and indexes.
     package var memory = 0
+    /// The limit on `memory` in bytes; nil if there is none.
     package var room: Int?
-    /// What becomes of writes that find no room: values go for them, or they are refused.
+    /// Whether the node evicts values at its memory limit. If false, it rejects writes.
     package var evicts = false
 
     package init() {}

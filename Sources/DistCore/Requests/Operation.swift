@@ -1,49 +1,51 @@
-/// What one client wants done to one key in one step: a pure function from what the key holds to
-/// what it will hold, and an answer. Owners agree on each step, so nobody writes in between (C1).
+/// An atomic read-modify-write command on one key: a pure function from the current value to a new
+/// value and a reply. The owners agree on each command by Paxos, so no write can intervene between
+/// its read and its write (C1).
 ///
-/// It is a command of the Redis protocol without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
+/// It is represented as a Redis command without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
 package struct Operation: Hashable, Sendable {
-    /// The name in lower case, then the arguments.
+    /// The lowercase command name, followed by its arguments.
     package let words: [[UInt8]]
 
     package init(_ words: [[UInt8]]) { self.words = words }
 
     package init(_ words: String...) { self.words = words.map { Array($0.utf8) } }
 
-    /// Writes the key once more as it is, whatever it holds, and so ends what was promised to an
-    /// operation that nobody goes on with. The answer is the value.
+    /// A command that rewrites the key unchanged and replies with its value. It releases the Paxos
+    /// promises held for an abandoned command.
     package static let settle = Operation([])
 
     package var isSettling: Bool { words.isEmpty }
 
-    /// Whether it can be done in one step with others (`init(together:if:)`).
+    /// Whether the command can be part of a batch (`init(batching:if:)`).
     package var mayJoin: Bool {
         !isScript && !isSettling && !isCollectionRead && name != "together"
     }
 
-    /// A script with its arguments, which needs an interpreter: `eval TEXT ARGUMENT…`.
+    /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.
     package var isScript: Bool { words.count > 1 && words[0].elementsEqual("eval".utf8) }
 
-    /// In bytes.
+    /// The total size of the name and arguments in bytes.
     package var size: Int { words.reduce(0) { $0 + $1.count } }
 
     package var name: String { words.first.map { String(decoding: $0, as: UTF8.self) } ?? "" }
 }
 
 extension Operation {
+    /// A precondition on the key for executing a batch of commands.
     package enum Condition {
         case always
         /// The key has no value.
         case isAbsent
-        /// Nobody has written the key since it had this version, not even to delete it; `.zero`
-        /// for a key that nothing is known of.
+        /// The key still has this version: it has been neither written nor deleted since. `.zero`
+        /// stands for a key with no record.
         case isStill(Version)
     }
 
-    /// Several operations on the same key, done one after the other in one step. Each answers for
-    /// itself, and one that fails does not undo the others, as between MULTI and EXEC.
+    /// Creates a batch of commands on the same key that execute in order as one atomic step. As
+    /// with MULTI/EXEC, each has its own reply, and a failure does not roll back the others.
     ///
-    /// - Parameter condition: otherwise nothing is done and the answer is null.
+    /// - Parameter condition: If it does not hold, nothing is executed and the reply is null.
     package init(together operations: [Operation], if condition: Condition = .always) {
         let text =
             switch condition {
@@ -59,7 +61,7 @@ extension Operation {
         self.init(words)
     }
 
-    /// Whether it is done only if nobody has written the key since a version.
+    /// Whether this is a batch that executes only if the key still has a given version.
     package var asksForVersion: Bool {
         name == "together" && words.count > 1 && !words[1].isEmpty
             && words[1] != [UInt8(ascii: "-")]

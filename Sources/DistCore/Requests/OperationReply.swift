@@ -1,27 +1,27 @@
-/// What an operation answers, in the shapes that the Redis protocol has.
+/// The reply to an atomic command, modelled on the RESP reply types.
 package indirect enum OperationReply: Hashable, Sendable {
-    /// Done, with nothing to say.
+    /// The simple string `OK`.
     case ok
-    /// A word about the value, such as its type.
+    /// A simple string, such as the reply to TYPE.
     case status(String)
-    /// There is nothing, or a condition was not met.
+    /// No value, or a condition was not met.
     case null
     case integer(Int64)
     case bytes([UInt8])
     case array([OperationReply])
-    /// Names and what belongs to each, one after the other.
+    /// A map, as alternating keys and values.
     case map([OperationReply])
-    /// Members and their scores, one after the other.
+    /// Sorted set entries, as alternating members and scores.
     case pairs([OperationReply])
-    /// Names and what belongs to each: a map, which older clients know as an array of pairs.
+    /// Alternating stream names and entries: a map in RESP3, an array of pairs in RESP2.
     case streams([OperationReply])
-    /// Elements in no order.
+    /// An unordered set of elements.
     case set([OperationReply])
     case double(Double)
-    /// Nothing was changed. The text begins with a code, such as `ERR`.
+    /// The command failed and changed nothing. The text starts with an error code such as `ERR`.
     case error(String)
 
-    /// Replies within this one.
+    /// The nested replies of an aggregate; empty for any other reply.
     package var elements: [OperationReply] {
         switch self {
         case .array(let replies), .map(let replies), .pairs(let replies), .streams(let replies),
@@ -31,7 +31,7 @@ package indirect enum OperationReply: Hashable, Sendable {
         }
     }
 
-    /// What it holds, in bytes.
+    /// The total size of the bulk strings and error texts in the reply, in bytes.
     package var size: Int {
         switch self {
         case .ok, .status, .null, .integer, .double: 0

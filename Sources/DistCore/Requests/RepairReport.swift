@@ -1,8 +1,8 @@
-/// How is repair going, and shall the node compare now?
+/// A request for a node's anti-entropy status, which can also trigger a repair.
 package struct RepairRequest: Hashable, Sendable {
-    /// Only about this one; nil for everything that the node owns.
+    /// The partition to report on; nil for all partitions that the node owns.
     package var partition: Partition?
-    /// Compare with every other owner at once.
+    /// Whether to start comparing with every other owner immediately.
     package var starts: Bool
 
     package init(partition: Partition? = nil, starts: Bool = false) {
@@ -11,32 +11,33 @@ package struct RepairRequest: Hashable, Sendable {
     }
 }
 
-/// How one node's replicas compare with those of other owners, and what was done about it. Counts
-/// of work are since the node started, and not of one partition alone.
+/// A node's anti-entropy status. Partition counts cover the requested partitions; activity counters
+/// cover the entire node since it started.
 package struct RepairReport: Hashable, Sendable {
-    /// Partitions that the node shares with others, of those asked about.
+    /// Number of requested partitions that have at least one other owner.
     package var partitions = 0
-    /// Shared partitions with another owner that cannot be reached now.
+    /// Number of those partitions with an owner that is currently unreachable.
     package var unreachable = 0
-    /// Believed to differ, and found to differ when last looked at.
+    /// Number of partitions suspected to differ between replicas.
     package var dirty = 0
+    /// Number of partitions that differed at their last comparison.
     package var differing = 0
-    /// Still being recovered after a start without memory (R5).
+    /// Number of partitions that are still recovering after a restart with data loss (R5).
     package var recovering = 0
-    /// The longest time, in whole milliseconds, since one of them was seen to be the same on all
-    /// owners that can be reached; nil when one never was.
+    /// The longest time since any of the partitions was last found identical on all reachable
+    /// owners, in whole milliseconds; nil if some partition never was.
     package var oldestClean: Duration?
-    /// The longest time, in whole milliseconds, since everything that an owner of one of them held
-    /// was known to be on all of its owners; nil when that never was.
+    /// The longest time since any of the partitions was last known to be fully replicated to all
+    /// its owners, in whole milliseconds; nil if some partition never was.
     package var oldestProof: Duration?
-    /// Writes kept for owners that missed them (H1).
+    /// Number of writes stored for hinted handoff (H1).
     package var hints = 0
     package var running = 0
     package var rounds: UInt64 = 0
     package var exchanges: UInt64 = 0
     package var differences: UInt64 = 0
     package var applied: UInt64 = 0
-    /// Bytes of records sent and received.
+    /// Bytes of records sent and received by anti-entropy.
     package var sentBytes: UInt64 = 0
     package var receivedBytes: UInt64 = 0
 

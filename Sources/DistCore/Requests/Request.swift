@@ -1,42 +1,43 @@
-/// What a client may ask of any node. A level of nil means the node's own default.
+/// A client request, which any node can serve. A nil consistency level selects the node's default.
 package enum Request: Hashable, Sendable {
-    /// With `atLeast` nothing older than this version, which the reader has seen (R4).
+    /// Reads a key. With `atLeast`, the read never returns an older version than that (R4).
     case get(Key, Consistency?, atLeast: Version? = nil)
-    /// With `retrying` once more under the version of an attempt that may have happened (W4): it
-    /// holds only while nothing newer is stored, and never for `.keep`.
+    /// Writes a key. `retrying` repeats an attempt with an unknown outcome under its original
+    /// version (W4). A retry succeeds only while no newer version is stored, and cannot use the
+    /// expiration `.keep`.
     case set(
         Key, value: [UInt8], ContentType, Expiration, Consistency?, retrying: Version? = nil)
     case delete(Key, Consistency?, retrying: Version? = nil)
-    /// Changes when a key expires and nothing else.
+    /// Changes a key's expiry time without changing its value.
     case expire(Key, Expiration, Consistency?)
-    /// Reads and writes a key in one step, in which nobody else writes it (C1).
+    /// Runs an atomic read-modify-write command on one key (C1).
     case operate(Key, Operation)
-    /// Deletes every key of the cluster.
+    /// Deletes every key in the cluster.
     case flush
-    /// Opens a stream of hits; the response is its first batch.
+    /// Starts a grep and opens a stream of hits. The response is the first batch.
     case grep(GrepQuery)
-    /// The next batch of a stream that this connection opened.
+    /// Fetches the next batch of a stream that this connection opened.
     case grepNext(stream: UInt64)
-    /// Stops a stream everywhere.
+    /// Cancels a grep on all nodes.
     case grepCancel(stream: UInt64)
     case topology
     case members
     case explain(Key)
-    /// Every setting of the running node with its origin.
+    /// Lists the node's settings and the source of each value.
     case settings
-    /// The gossip keys of the cluster.
+    /// Lists or changes the cluster's gossip encryption keys.
     case keyring(KeyringRequest)
-    /// How the asked node's replicas compare with those of others.
+    /// Reports the node's anti-entropy status and optionally starts a repair.
     case repair(RepairRequest)
-    /// Faults on purpose in the asked node's traffic with its peers.
+    /// Shows or changes fault injection for the node's traffic with its peers.
     case chaos(ChaosRequest)
-    /// How the asked node is doing.
+    /// Reports the node's health.
     case condition
 }
 
 extension Request {
-    /// Whether doing it twice is the same as doing it once, so that a lost answer does no harm.
-    /// Streams are tied to their connection, except for the request that opens one.
+    /// Whether the request is safe to retry after a lost response. `grepNext` and `grepCancel` are
+    /// valid only on the connection that opened the stream.
     package var isRead: Bool {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change): false
@@ -48,23 +49,26 @@ extension Request {
     }
 }
 
-/// When a written record expires.
+/// The expiry to set when a key is written, like the expiry options of Redis's SET command.
 public enum GrepvineExpiration: Hashable, Sendable {
+    /// The key does not expire. Any existing expiry is removed.
     case never
-    /// As the record that it replaces.
+    /// The key keeps the expiry of the value that the write replaces (`KEEPTTL`).
     case keep
+    /// The key expires at an absolute time (`PXAT`).
     case at(GrepvineTime)
-    /// So long after the write is stamped: what the clock of whoever asks says does not matter.
+    /// The key expires after this time to live (`PX`). It is measured from the write's timestamp,
+    /// so it does not depend on the client's clock being correct.
     case after(Duration)
 }
 
-/// What a node answers. Each request has one success case; anything may fail. What is asked for
-/// rarely lies elsewhere, for the rest is copied on its way.
+/// A node's response to a `Request`. Each request has one success case, and any request can fail.
+/// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Response: Hashable, Sendable {
     case entry(Entry?)
     case written(WriteReceipt)
-    /// What an operation answered, and the version that it wrote or that it found: `.zero` when
-    /// there was nothing.
+    /// The reply of an atomic command and the version that it wrote or read; `.zero` if the key was
+    /// absent.
     case operated(OperationReply, Version)
     indirect case hits(GrepBatch)
     indirect case topology(Topology)
@@ -79,7 +83,7 @@ package enum Response: Hashable, Sendable {
 }
 
 extension Response {
-    /// Bytes of the values that it carries.
+    /// Total size in bytes of the values in the response.
     package var valueBytes: Int {
         switch self {
         case .entry(let entry?): entry.value.count
@@ -89,15 +93,21 @@ extension Response {
     }
 }
 
-/// A live value as a reader sees it.
+/// The result of reading a key: its value and metadata.
 public struct GrepvineEntry: Hashable, Sendable {
+    /// The bytes of the value.
     public var value: [UInt8]
+    /// The content type that the value was written with.
     public var contentType: GrepvineContentType
+    /// The version of the write that produced the value.
     public var version: GrepvineVersion
+    /// The time at which the key expires, or nil if it does not expire.
     public var expiry: GrepvineTime?
-    /// The level was ONE, so a newer version may exist (R4).
+    /// Whether a newer version may exist, because the read used consistency level ONE on a key with
+    /// several replicas.
     public var mayBeStale: Bool
 
+    /// Creates an entry.
     public init(
         value: [UInt8], contentType: GrepvineContentType, version: GrepvineVersion,
         expiry: GrepvineTime?,
@@ -111,15 +121,20 @@ public struct GrepvineEntry: Hashable, Sendable {
     }
 }
 
-/// Proof of a write that reached its level.
+/// The result of a write that reached its consistency level.
 public struct GrepvineReceipt: Hashable, Sendable {
+    /// The version assigned to the write.
     public var version: GrepvineVersion
-    /// Owners that hold the version for certain, of `owners` in all (W1).
+    /// The number of replicas that had acknowledged the write when it completed. Hints are not
+    /// counted.
     public var acks: Int
+    /// The total number of replicas of the key.
     public var owners: Int
-    /// A live value was there before: what DEL and EXPIRE answer. Always true for a set.
+    /// Whether the key had a value before a delete or an expiry change, as Redis's DEL and EXPIRE
+    /// report. Always true for a set.
     public var existed: Bool
 
+    /// Creates a receipt.
     public init(version: GrepvineVersion, acks: Int, owners: Int, existed: Bool = true) {
         self.version = version
         self.acks = acks
@@ -128,11 +143,11 @@ public struct GrepvineReceipt: Hashable, Sendable {
     }
 }
 
-/// Part of a stream of hits.
+/// One batch of a grep's stream of hits.
 package struct GrepBatch: Hashable, Sendable {
     package var stream: UInt64
     package var hits: [DocumentHit]
-    /// Set in the last batch and only there.
+    /// The final status of the grep; present only in the last batch.
     package var summary: GrepSummary?
 
     package init(stream: UInt64, hits: [DocumentHit], summary: GrepSummary? = nil) {
@@ -142,36 +157,55 @@ package struct GrepBatch: Hashable, Sendable {
     }
 }
 
-/// What one node believes about one member.
+/// The status of a cluster member, as seen by the node that handled the request. Membership spreads
+/// by gossip, so nodes may briefly disagree.
 public struct GrepvineMember: Hashable, Sendable {
+    /// A member's state in the SWIM failure detector (Das, Gupta and Motivala, 2002).
+    ///
+    /// A member is `suspect` after a failed probe, and becomes `dead` unless it refutes the
+    /// suspicion in time. A member that announced its departure has `left`.
     public enum Liveness: String, Sendable {
         case alive, suspect, dead, left
     }
 
     package var id: NodeID
+    /// The member's node name (`--name`).
     public var name: String
+    /// The address for RPC (TCP) and gossip (UDP).
     public var address: GrepvineAddress
+    /// The member's port for the Redis protocol (RESP).
     public var respPort: UInt16
+    /// The member's HTTP port.
     public var httpPort: UInt16
+    /// The member's availability zone label. Replicas are spread over zones where possible.
     public var zone: String
+    /// The member's state in the failure detector.
     public var liveness: Liveness
+    /// The SWIM incarnation number, which the member increments to refute a suspicion.
     public var incarnation: UInt64
+    /// A number that increases with every start of the member, usually its start time in
+    /// milliseconds since the Unix epoch.
     public var bootEpoch: UInt64
-    /// Partitions that it owns, and of those how many it is still recovering (R5).
+    /// The number of partitions, out of 1,024, of which the member holds a replica.
     public var partitions: Int
+    /// The number of owned partitions that the member is still recovering after data loss. Those
+    /// replicas do not count towards quorums.
     public var recovering: Int
-    /// Nodes that failed to reach it, 0 unless suspect.
+    /// The number of nodes that report failing to reach the member; 0 unless it is `suspect`.
     public var accusers = 0
-    /// Smoothed times from a ping to its ack, and from a data call to its answer, in whole
-    /// microseconds; nil before the first.
+    /// The smoothed round-trip time of gossip pings to the member, with microsecond resolution; nil
+    /// before the first measurement.
     public var roundTrip: Duration?
+    /// The smoothed latency of data requests to the member, with microsecond resolution; nil before
+    /// the first measurement.
     public var callTime: Duration?
-    /// The asked node sends its calls elsewhere while it can, because too many went unanswered.
+    /// Whether the reporting node routes requests to other replicas where possible, because too
+    /// many requests to this member got no reply.
     public var isAvoided = false
-    /// How far its wall clock is ahead of the time that the cluster goes by, in whole
-    /// milliseconds; nil when the asked node has not heard it lately.
+    /// How far the member's wall clock is ahead of cluster time (negative if behind), with
+    /// millisecond resolution; nil if there is no recent reading.
     public var clockOffset: Duration?
-    /// Versions of the protocol that it speaks.
+    /// The range of protocol versions that the member supports.
     public var protocols: ClosedRange<UInt16> = 1...1
 
     package init(
@@ -193,15 +227,15 @@ public struct GrepvineMember: Hashable, Sendable {
     }
 }
 
-/// Where a key lives and how this node would serve it.
+/// The slot, partition and owners of a key, and how this node would route requests for it.
 package struct Explanation: Hashable, Sendable {
     package var key: Key
     package var slot: Slot
     package var partition: Partition
     package var epoch: UInt64
-    /// Owners in order of preference, with what the node believes about each.
+    /// The key's owners in order of preference, with this node's view of their status.
     package var owners: [MemberStatus]
-    /// In words: what the node does with a read and with a write of this key.
+    /// A human-readable description of how this node serves reads and writes of the key.
     package var route: String
 
     package init(
@@ -217,11 +251,11 @@ package struct Explanation: Hashable, Sendable {
     }
 }
 
-/// One setting of a running node.
+/// The name, value and source of one setting of a running node.
 package struct SettingValue: Hashable, Sendable {
     package var name: String
     package var value: String
-    /// `default`, `file PATH`, `environment NAME` or `flag --name`.
+    /// The source of the value: `default`, `file PATH`, `environment NAME` or `flag --name`.
     package var origin: String
 
     package init(name: String, value: String, origin: String) {

@@ -1,25 +1,27 @@
-/// What a search of one node cost, and what its indexes saved.
+/// Statistics of a search on one node: the work done, and the work that the trigram index saved.
 package struct SearchWork: Hashable, Sendable {
     package var segments: UInt64 = 0
-    /// Bytes of segments that an index covers, in so many units, of which so many had to be
-    /// looked at.
+    /// Bytes of segments that are covered by a trigram index.
     package var indexedBytes: UInt64 = 0
+    /// Number of blocks in those indexes.
     package var units: UInt64 = 0
+    /// Number of blocks that the indexes could not rule out.
     package var candidates: UInt64 = 0
-    /// Bytes that were looked at, and bytes that an index ruled out.
+    /// Bytes that were scanned, and bytes that an index ruled out.
     package var scannedBytes: UInt64 = 0
     package var skippedBytes: UInt64 = 0
-    /// Documents that were looked into one by one; a scan for a literal passes over the others.
+    /// Number of documents examined individually. A scan for a literal skips documents that do not
+    /// contain it.
     package var documents: UInt64 = 0
-    /// Time that it took, without waiting; 0 where nobody measured.
+    /// Search time, excluding time spent waiting; 0 if it was not measured.
     package var nanoseconds: UInt64 = 0
 
     package init() {}
 
-    /// How many numbers it is.
+    /// Number of elements in `fields`.
     package static let count = 8
 
-    /// In the order that they are sent in.
+    /// All counters, in wire order.
     package var numbers: [UInt64] {
         [
             segments, indexedBytes, units, candidates, scannedBytes, skippedBytes, documents,
@@ -27,9 +29,9 @@ package struct SearchWork: Hashable, Sendable {
         ]
     }
 
-    /// - Parameter numbers: `count` of them.
+    /// Creates statistics from exactly `fieldCount` counters in wire order.
     package init(numbers: [UInt64]) {
-        precondition(numbers.count == Self.count, "\(numbers.count) numbers")
+        precondition(numbers.count == Self.count, "expected \(Self.count) counters, got \(numbers.count)")
         (segments, indexedBytes) = (numbers[0], numbers[1])
         (units, candidates) = (numbers[2], numbers[3])
         (scannedBytes, skippedBytes) = (numbers[4], numbers[5])
@@ -41,7 +43,7 @@ package struct SearchWork: Hashable, Sendable {
     }
 }
 
-/// One node's part of a grep.
+/// The search statistics of one named node in a cluster-wide grep.
 package struct NodeSearch: Hashable, Sendable {
     package var node: NodeID
     package var name: String

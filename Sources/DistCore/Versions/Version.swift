@@ -1,8 +1,12 @@
-/// A point in the history of the cluster: a hybrid logical clock and who stamped it. Totally
-/// ordered, unique, 16 bytes, and it names exactly one value (V1, V2).
+/// The version of a write: 16 bytes that hold a hybrid logical clock timestamp (Kulkarni et al.,
+/// 2014) and an identifier of the writer.
+///
+/// Versions are totally ordered, and each identifies exactly one value of a key. When replicas
+/// disagree, the higher version wins (last write wins).
 public struct GrepvineVersion: Hashable, Sendable {
     package let clock: HybridClock
-    /// Node id and boot epoch, hashed: never reused after a restart that lost data.
+    /// A hash of the writer's node ID and boot epoch, so it is never reused after a restart that
+    /// lost data.
     package let origin: UInt64
 
     package init(clock: HybridClock, origin: UInt64) {
@@ -10,20 +14,20 @@ public struct GrepvineVersion: Hashable, Sendable {
         self.origin = origin
     }
 
-    /// Below every version that a node ever stamps: the version of an absent key.
+    /// The version of an absent key, which is lower than the version of any write.
     public static let zero = GrepvineVersion(clock: HybridClock(rawValue: 0), origin: 0)
 
-    /// Above everything that was stamped up to `clock`, and itself no version of a record.
+    /// An upper bound on all versions with a timestamp up to `clock`. No record has this version.
     package static func limit(_ clock: HybridClock) -> Version {
         Version(clock: clock, origin: .max)
     }
 
     package var isLimit: Bool { origin == .max }
 
-    /// A version directly above this one: whatever a clock stamps later lies above both. For
-    /// changes of a record, such as its expiry, that must not win over a new value.
+    /// Returns a version just above this one and below any later timestamp. It is used for changes,
+    /// such as a new expiry, that must not win over a newer value.
     ///
-    /// - Parameter salt: other than that of any other change of the same record.
+    /// - Parameter salt: must differ between concurrent changes of the same record.
     package func changed(salt: UInt64) -> Version {
         let (next, overflow) = origin.addingReportingOverflow(2 + (salt >> 33) << 1)
         return overflow
@@ -31,23 +35,25 @@ public struct GrepvineVersion: Hashable, Sendable {
             : Version(clock: clock, origin: next | 1)
     }
 
-    /// What it names was made from what was there before, by an operation or a change of expiry. A
-    /// write that such a version overtook did not take effect before it, since it had no part in it
-    /// (C2).
+    /// Whether the record was derived from the previous one, by an atomic command or an expiry
+    /// change. A write that such a version supersedes cannot be ordered before it, because the
+    /// command did not read that write (C2).
     package var isOperation: Bool { origin & 1 == 1 }
 }
 
 extension Version: Comparable, CustomStringConvertible {
+    /// Orders versions by timestamp and then by writer.
     public static func < (left: GrepvineVersion, right: GrepvineVersion) -> Bool {
         left.clock != right.clock ? left.clock < right.clock : left.origin < right.origin
     }
 
+    /// The timestamp and the writer as 16 hexadecimal digits each, joined by `@`.
     public var description: String { "\(clock.rawValue.hexadecimal)@\(origin.hexadecimal)" }
 }
 
 extension Version {
-    /// Parses what `description` prints: two times 16 hexadecimal digits around an `@`; nil for
-    /// anything else.
+    /// Parses the format of `description`: two groups of 16 hexadecimal digits joined by `@`.
+    /// Returns nil for any other text.
     public init?(_ text: some StringProtocol) {
         let halves = text.split(separator: "@", omittingEmptySubsequences: false)
         guard halves.count == 2, halves.allSatisfy({ $0.utf8.count == 16 && $0.first != "+" }),
@@ -57,13 +63,14 @@ extension Version {
     }
 }
 
-/// 48 bits of milliseconds since 1970 and a 16-bit counter that borrows from them, never wraps.
+/// A hybrid logical clock timestamp: 48 bits of milliseconds since the Unix epoch and a 16-bit
+/// logical counter. The counter carries into the milliseconds instead of wrapping.
 package struct HybridClock: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The first stamp of a millisecond. Times before 1970 count as 1970.
+    /// The first timestamp of a millisecond. Times before 1970 are clamped to 1970.
     package init(_ wall: WallTime) {
         rawValue = UInt64(max(0, min(wall.milliseconds, 1 << 48 - 1))) << 16
     }

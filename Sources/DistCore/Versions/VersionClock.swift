@@ -1,45 +1,50 @@
-/// Stamps versions for one node: above the wall clock, above every stamp it gave, above every
-/// stamp it has seen (V1).
+/// A node's hybrid logical clock. Each version that it generates is at least the wall-clock time
+/// and above every timestamp that it has generated or observed (V1).
 package struct VersionClock: Sendable {
     package private(set) var origin: UInt64
     private var last = HybridClock(rawValue: 0)
-    /// Stamps refused because they were too far ahead of local time (V3).
+    /// Number of timestamps rejected for being too far in the future (V3).
     package private(set) var refused: UInt64 = 0
 
-    /// How far a stamp may be ahead of local time, or of the highest one that is known (V3).
+    /// How far a received timestamp may be ahead of both local time and the highest known timestamp
+    /// (V3).
     package static let tolerance = Duration.milliseconds(500)
 
-    /// - Parameter origin: its lowest bit tells plain writes from operations and is set here.
+    /// - Parameter origin: the writer's ID. Its lowest bit is cleared, because that bit marks Paxos
+    ///   ballots.
     package init(origin: UInt64) { self.origin = origin & ~1 }
 
-    /// The highest stamp given or seen.
+    /// The highest timestamp generated or observed.
     package var latest: HybridClock { last }
 
-    /// Stamps under another origin from now on: this life of the node got a new boot epoch (V2).
+    /// Uses a new origin for all later versions, after the running node was given a new boot epoch
+    /// (V2).
     package mutating func rename(origin: UInt64) { self.origin = origin & ~1 }
 
-    /// A version above all that this clock has given or seen.
+    /// Returns a version above all that this clock has generated or observed.
     package mutating func next(at wall: WallTime) -> Version {
         last = max(HybridClock(wall), HybridClock(rawValue: last.rawValue + 1))
         return Version(clock: last, origin: origin)
     }
 
-    /// The next ballot: a version for an operation, which reads before it writes (C2).
+    /// Returns a new Paxos ballot, which is also the version that the atomic command will write
+    /// (C2).
     package mutating func nextBallot(at wall: WallTime) -> Version {
         Version(clock: next(at: wall).clock, origin: origin | 1)
     }
 
-    /// A version above `floor`, for a write that must get above another one (W2); nil when that one
-    /// is too far ahead of local time (V3).
+    /// Returns a version above `floor`, for retrying a superseded write (W2). Returns nil if
+    /// `floor` is too far in the future (V3).
     package mutating func next(above floor: Version, at wall: WallTime) -> Version? {
         observe(floor.clock, at: wall) ? next(at: wall) : nil
     }
 
-    /// Learns the stamp of a member that knows the time, when this node has just started. Clocks
-    /// that were all ahead for a while leave stamps that stay above the time.
+    /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
+    /// can be far ahead of the current time if all clocks once ran fast.
     package mutating func follow(_ clock: HybridClock) { last = max(last, clock) }
 
-    /// Learns a stamp from a message. False when it is too far ahead, and then nothing changed.
+    /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
+    /// unchanged, if the timestamp is too far in the future.
     package mutating func observe(_ clock: HybridClock, at wall: WallTime) -> Bool {
         guard clock > last else { return true }
         guard clock.wall - max(wall, last.wall) <= Self.tolerance else {

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `clock`: what do your clocks say?
+/// Requests a peer's wall-clock time and cluster time.
 struct ClockMessage: EmptyMessage {
     static let kind = PeerKind.clock
 
@@ -10,7 +10,7 @@ struct ClockMessage: EmptyMessage {
     }
 }
 
-/// `clockReply`: what the sender's clocks say.
+/// Reply to `ClockMessage` with the sender's wall-clock time and, if it knows it, the cluster time.
 struct ClockReplyMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.clockReply
 

@@ -2,24 +2,23 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineTransport
 
-/// When clocks were and will be compared.
+/// Compares this node's wall clock with those of the other members.
 struct Clocks {
     var next = Instant.start
     var nextWarning = Instant.start
-    /// The latest questions to each peer that have no answer yet. Each answer counts for its own:
-    /// a late one would be taken for a quick one to a later question, and a right clock for a wrong
-    /// one.
+    /// The most recent unanswered time requests to each peer. Replies are matched by request ID:
+    /// pairing a late reply with a newer request would understate the round trip and make a correct
+    /// clock look skewed.
     var asked: [NodeID: [(number: UInt64, at: Instant)]] = [:]
 }
 
-/// Members compare their wall clocks, so that one that is wrong harms nobody
-/// (docs/decisions/0031).
+/// Members follow the time of the majority, so the cluster tolerates a wrong clock (decision 0031).
 extension Clocks {
-    /// How often every other member is asked for its time.
+    /// Interval between time requests to each peer.
     private static let clockInterval = Duration.seconds(1)
     private static let mostAsked = 8
 
-    /// Asks for the time of one peer, or of all when the last time is a while ago.
+    /// Requests the time from all connected peers if the poll interval has elapsed.
     mutating func compare(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard next <= context.now.instant else { return }
         next = context.now.instant + Self.clockInterval
@@ -39,8 +38,8 @@ extension Clocks {
         _ = context.send(ClockMessage(), number, to: peer)
     }
 
-    /// The peer has let questions wait for so long: nothing comes through, whatever the connection
-    /// looks like.
+    /// Whether a time request to the peer has been unanswered for longer than `duration`. This
+    /// detects a connection that is open but delivers nothing.
     func isSilent(_ peer: NodeID, for span: Duration, now: Instant) -> Bool {
         asked[peer]?.first.map { now - $0.at > span } ?? false
     }
@@ -58,13 +57,15 @@ extension Clocks {
             let asked = self.asked[peer]?[place]
         else { return }
         self.asked[peer]?.removeFirst(place + 1)
-        // Stamps of a cluster whose clocks were all ahead are legal, and stay above its time.
+        // If all clocks were once ahead, valid timestamps may exceed the cluster time, so a
+        // starting node adopts the peer's latest timestamp too.
         if !context.time.isKnown, message.reading.believed != nil { context.clock.follow(stamp) }
         context.time.learn(message.reading, of: peer, asked: asked.at, at: context.now.instant)
         if replica.endWaitForTime(context) { context.events.append(.metadata) }
     }
 
-    /// Says whose clock is wrong, by how much, and what to do: once a minute.
+    /// Logs a warning, at most once a minute, for each member whose clock skew exceeds the
+    /// tolerance.
     private mutating func tell(_ context: inout NodeContext) {
         guard nextWarning <= context.now.instant, context.time.isKnown else { return }
         var wrong: [(name: String, error: Duration)] = []
@@ -80,20 +81,20 @@ extension Clocks {
         nextWarning = context.now.instant + .seconds(60)
         for (name, error) in wrong {
             context.log(
-                .warning, "clock-wrong",
+                .warning, "clock-skew",
                 [
                     "member": .text(name), "milliseconds": .count(Int(error.wholeMilliseconds)),
                     "hint": .text(
-                        "the wall clock of this member is "
+                        "this member's wall clock is "
                             + (error > .zero ? "ahead of" : "behind")
-                            + " the others; it takes no writes until it is set right; see to its"
-                            + " time service"),
+                            + " the cluster time, so it rejects writes; check its time"
+                                + " synchronisation (NTP)"),
                 ])
         }
     }
 
-    /// A start with a clock that was days ahead leaves a boot epoch that nobody believes. Once this
-    /// node knows better it takes one of now.
+    /// Replaces a boot epoch that lies too far in the future with the current time. Such an epoch
+    /// results from starting with a clock that was days ahead, and peers reject it.
     private mutating func renewBootEpoch(_ context: inout NodeContext) {
         guard context.bootEpoch > context.latestBootEpoch else { return }
         let earlier = context.bootEpoch
@@ -103,7 +104,7 @@ extension Clocks {
         context.log(
             .warning, "boot-epoch-renewed",
             [
-                "earlier": .count(Int(clamping: earlier)),
+                "previous": .count(Int(clamping: earlier)),
                 "bootEpoch": .count(Int(clamping: context.bootEpoch)),
             ])
         context.gossip.adopt(bootEpoch: context.bootEpoch, now: context.now.instant)
@@ -111,7 +112,8 @@ extension Clocks {
 }
 
 extension Duration {
-    /// Whether this clock error exceeds the tolerance: stamps so far ahead are refused (V3).
+    /// Whether this clock offset, ahead or behind, exceeds the tolerance beyond which future
+    /// timestamps are rejected (V3).
     var isWrongClock: Bool {
         self > VersionClock.tolerance || self < .zero - VersionClock.tolerance
     }

@@ -1,18 +1,18 @@
 package import GrepvineDistCore
 
-/// What time a node takes it to be: that of its own wall clock while most members agree with it,
-/// and otherwise theirs. So one clock that is wrong, however it became so, harms nobody
-/// (docs/decisions/0031).
+/// A node's estimate of the cluster's time: its own wall clock while a majority of members agree
+/// with it, and otherwise the majority's time. A single wrong clock therefore does no harm
+/// (decision 0031).
 ///
-/// Between two looks at the other clocks time goes on by the monotonic clock, which no operator and
-/// no time service sets. A step of the own wall clock is therefore not followed until most members
-/// show the same time, and have done so for a while.
+/// Between readings of peer clocks, time advances with the monotonic clock, which neither an
+/// operator nor NTP can step. A step of the local wall clock is followed only after a majority has
+/// shown the new time for the confirmation period.
 package struct ClusterTime: Sendable {
-    /// What another member said of its clock.
+    /// The time that a member reports to its peers.
     package struct Reading: Hashable, Sendable {
         /// The member's wall clock.
         package var wall: WallTime
-        /// The time that it goes by, once it knows one.
+        /// The member's estimate of cluster time; nil until it has one.
         package var believed: WallTime?
 
         package init(wall: WallTime, believed: WallTime?) {
@@ -21,38 +21,41 @@ package struct ClusterTime: Sendable {
         }
     }
 
-    /// Another member's clocks, as distances from this node's monotonic clock in nanoseconds.
+    /// A peer's wall clock and cluster time, as offsets in nanoseconds from this node's monotonic
+    /// clock.
     private struct Clock {
         var wall: Int64
         var believed: Int64?
         var read: Instant
     }
 
-    /// Clocks that differ by so much agree. Half of what stamps may be ahead (V3).
+    /// Clocks that differ by at most this much agree. It is less than half of how far a version's
+    /// timestamp may be ahead (V3).
     package static let tolerance = Duration.milliseconds(200)
-    /// A time that most clocks show and that is not the one believed so far must have lasted so
-    /// long. Alone there is nobody to ask.
+    /// How long a majority must show a different time before the node adopts it. A single node
+    /// waits longer, because no peer can confirm the change.
     package static let patience = Duration.seconds(10)
     package static let patienceAlone = Duration.seconds(60)
-    /// Readings that are older tell nothing about steps since.
+    /// Older readings are ignored, because the peer's clock may have been stepped since.
     private static let longestMemory = Duration.seconds(60)
 
-    /// The own wall clock less the monotonic clock, in nanoseconds.
+    /// The local wall clock minus the monotonic clock, in nanoseconds.
     private var own: Int64
-    /// The believed time minus the monotonic clock, in nanoseconds.
+    /// Cluster time minus the monotonic clock, in nanoseconds.
     private var offset: Int64
     /// The clock offset at the latest agreement, which bounds how far local drift is followed.
     private var anchor: Int64
     private var followsOwn = true
     private var peers: [NodeID: Clock] = [:]
-    /// A time that differs from the believed one, and since when most clocks have shown it.
+    /// A majority time that differs from the current cluster time and awaits confirmation, and when
+    /// it was first seen.
     private var other: (offset: Int64, since: Instant)?
     private let began: Instant
     private var latest: Instant
-    /// Members of the cluster, this node too; 0 before it knows.
+    /// Number of cluster members, including this node; 0 until it is known.
     package var members = 0
-    /// Enough clocks agreed, or a member that knew the time told it. Before that a node stamps
-    /// nothing for others.
+    /// Whether cluster time is established, by agreement of enough clocks or from a member that
+    /// knows it. Until then the node assigns no versions to client writes.
     package private(set) var isKnown = false
 
     package init(at raw: Moment) {
@@ -62,7 +65,7 @@ package struct ClusterTime: Sendable {
         latest = raw.instant
     }
 
-    /// The time that the node goes by when its own clocks say `raw`.
+    /// Converts a reading of the local clocks to cluster time.
     @inline(__always)
     package mutating func moment(_ raw: Moment) -> Moment {
         own = Self.offset(raw.wall, raw.instant)
@@ -78,36 +81,36 @@ package struct ClusterTime: Sendable {
         WallTime(milliseconds: instant.nanoseconds.addingSaturated(offset) / 1_000_000)
     }
 
-    /// How far the own wall clock is ahead of the time that the node goes by.
+    /// How far the local wall clock is ahead of cluster time.
     package var error: Duration { Duration(wholeNanoseconds: own.subtractingSaturated(offset)) }
 
-    /// The time is known, and the own wall clock is near enough to it for stamping writes (V3).
+    /// Whether the node may assign versions to writes: cluster time is known and the local wall
+    /// clock is close enough to it (V3).
     package var mayStamp: Bool {
         guard isKnown else { return false }
         return own == offset || max(error, .zero - error) <= VersionClock.tolerance
     }
 
-    /// What this node tells other members.
+    /// The reading that this node reports to its peers.
     package func reading(at now: Instant) -> Reading {
         let wall = now.nanoseconds.addingSaturated(own) / 1_000_000
         return Reading(
             wall: WallTime(milliseconds: wall), believed: isKnown ? believed(at: now) : nil)
     }
 
-    /// How far a member's wall clock is ahead of the time that this node goes by; nil when the
-    /// member has not been heard for a while.
+    /// How far a peer's wall clock is ahead of cluster time; nil if there is no recent reading.
     package func error(of peer: NodeID) -> Duration? {
         guard let clock = peers[peer], latest - clock.read < Self.longestMemory else { return nil }
         return .nanoseconds(clock.wall.subtractingSaturated(offset))
     }
 
-    /// Another member has told its time, in an answer to a question that took from `asked` until
+    /// Records a peer's clock reading from a request that was sent at `sentAt` and completed at
     /// `now`.
     package mutating func learn(
         _ reading: Reading, of peer: NodeID, asked: Instant, at now: Instant
     ) {
-        // Nobody knows when on its way a late answer was given: this node may have stood still.
-        // Where all answers are late, one of them is better than none.
+        // Ignore a slow reply: this node may have been paused, so the time of the reading is
+        // uncertain. Accept it only if cluster time is still unknown after the confirmation period.
         let isLate = now - asked > Self.tolerance * 2
         guard !isLate || !isKnown && now - began >= Self.patience else { return }
         let middle = asked + (now - asked) / 2
@@ -119,12 +122,12 @@ package struct ClusterTime: Sendable {
         look(at: now)
     }
 
-    /// Members that are none any more.
+    /// Discards the readings of nodes that are no longer members.
     package mutating func forget(where isGone: (NodeID) -> Bool) {
         for peer in peers.keys where isGone(peer) { peers[peer] = nil }
     }
 
-    /// Looks whether most clocks of the cluster show one time.
+    /// Updates cluster time if a majority of the cluster's clocks agree.
     package mutating func look(at now: Instant) {
         let heard = peers.values.filter { now - $0.read < Self.longestMemory }
         guard members > 0 else { return }
@@ -132,7 +135,7 @@ package struct ClusterTime: Sendable {
             other = nil
             return settle(heard, now)
         }
-        // The believed time may drift with the clocks that agree, but it does not jump.
+        // Follow gradual drift of the majority at once; a jump needs confirmation.
         if !isKnown || Self.agree(agreed, offset) {
             other = nil
             return adopt(agreed)
@@ -148,10 +151,10 @@ package struct ClusterTime: Sendable {
         }
     }
 
-    /// No time is shown by most clocks. Then the members keep to one that they have in common: what
-    /// most of them go by already, or else, to begin with, the middle one of a majority. Of two
-    /// clocks that is the earlier one, because what lives too long does less harm than what is
-    /// gone too soon.
+    /// Picks a common time when no majority of wall clocks agrees. Uses the cluster time that a
+    /// majority already follows or, at startup, the median clock of a majority. Of two middle
+    /// clocks it takes the earlier, because keys that expire late do less harm than keys that
+    /// expire early.
     private mutating func settle(_ heard: [Clock], _ now: Instant) {
         let believed = heard.compactMap(\.believed) + (isKnown ? [offset] : [])
         if let common = agreed(among: believed) {
@@ -160,7 +163,7 @@ package struct ClusterTime: Sendable {
             let sorted = (heard.map(\.wall) + [own]).sorted()
             adopt(sorted[(sorted.count - 1) / 2])
         } else if !isKnown, now - began >= Self.patience {
-            // Nobody answers, so nobody is harmed.
+            // Too few peers have replied, so fall back to the local clock.
             adopt(own)
         }
     }
@@ -172,7 +175,8 @@ package struct ClusterTime: Sendable {
         offset = followsOwn ? own : agreed
     }
 
-    /// The middle one of the clocks that agree, if they are more than half of all members.
+    /// Returns the median of the largest group of agreeing clocks, or nil if that group is not a
+    /// majority of all members.
     private func agreed(among clocks: [Int64]) -> Int64? {
         let sorted = clocks.sorted()
         var best: ArraySlice<Int64> = []

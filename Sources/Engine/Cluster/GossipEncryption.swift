@@ -1,13 +1,15 @@
-/// How gossip uses its keys. The steps in between turn encryption on in a running cluster: first
-/// every node can open, then every node seals, then nobody listens to what is in clear.
+/// Whether a node encrypts the gossip it sends, and whether it accepts unencrypted gossip.
+///
+/// To enable encryption in a running cluster, move all nodes to `accept`, then to `prefer`, then to
+/// `require`.
 public enum NodeGossipEncryption: String, Sendable, CaseIterable {
-    /// Sends in clear and takes nothing else; keys are not used.
+    /// Sends and accepts only unencrypted gossip.
     case off
-    /// Sends in clear, takes both.
+    /// Sends unencrypted gossip; accepts encrypted and unencrypted gossip.
     case accept
-    /// Sends sealed, takes both.
+    /// Sends encrypted gossip; accepts encrypted and unencrypted gossip.
     case prefer
-    /// Sends sealed, takes nothing else.
+    /// Sends and accepts only encrypted gossip.
     case require
 
     var seals: Bool { self == .prefer || self == .require }

@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Datagrams on their way in: the seal is off already, or never was on.
+/// Checks on incoming datagrams, after the runtime has decrypted those that it can.
 extension GossipGuard {
-    /// Whether gossip may read a datagram that came from the socket without being opened.
+    /// Whether a datagram that was not decrypted may be passed to the membership protocol.
     mutating func admits(_ bytes: [UInt8], from address: Address, _ context: inout NodeContext)
         -> Bool
     {
@@ -15,33 +15,34 @@ extension GossipGuard {
                 refuse(.malformed, "", from: address, &context)
             }
         case .sealed:
-            // With keys the edge would have opened it.
-            let why = "\(address) seals its gossip and this node has no key (--gossip-key-file)"
+            // If this node had a key, the runtime would have tried to decrypt the datagram.
+            let why = "\(address) encrypts its gossip, but this node has no key (--gossip-key-file)"
             refuse(.noKeys, why, answer: .hasNoKeys, to: bytes.count, from: address, &context)
         case .clear where encryption == .require,
             .heartbeat where encryption == .require:
             let why =
-                "\(address) gossips in clear and this node requires encryption"
-                + " (--gossip-encryption)"
+                "\(address) sends unencrypted gossip, but this node requires encryption"
+                    + " (--gossip-encryption)"
             refuse(.inClear, why, answer: .wantsSealed, to: bytes.count, from: address, &context)
         default: return true
         }
         return false
     }
 
-    /// What gossip may read of an opened datagram; nil when it is malformed or replayed.
+    /// Decodes a decrypted datagram. Returns nil if it is malformed, replayed or from a previous
+    /// boot of its sender.
     mutating func admit(
         _ opened: OpenedDatagram, from address: Address, _ context: inout NodeContext
     ) -> GossipDatagram? {
         guard let datagram = GossipDatagram(opened.body) else {
             refuse(
-                .malformed, "undecodable sealed datagram from \(address)", from: address, &context)
+                .malformed, "malformed encrypted datagram from \(address)", from: address, &context)
             return nil
         }
         guard let refusal = admit(datagram, opened.nonce, latestBootEpoch: context.latestBootEpoch)
         else { return datagram }
-        let what = refusal == .replayed ? "was heard before" : "is of an earlier life"
-        let why = "a datagram of \(context.name(of: datagram.sender.id)) from \(address) \(what)"
+        let what = refusal == .replayed ? "is a replay" : "predates that node's restart"
+        let why = "datagram from \(context.name(of: datagram.sender.id)) at \(address) \(what)"
         refuse(refusal, why, from: address, &context)
         return nil
     }
@@ -61,17 +62,19 @@ extension GossipGuard {
                 &context
             )
         case .unknownKey(let key):
-            let why = "\(address) seals with key \(key), which this node does not hold"
+            let why = "\(address) encrypts with key \(key), which is not in this node's keyring"
             refuse(
                 .unknownKey, why, answer: .unknownKey, to: unopened.size, from: address, &context)
         case .forged(let key):
-            let why = "a datagram from \(address) under key \(key) is forged or damaged"
+            let why = "datagram from \(address) failed authentication with key \(key) (forged"
+                + " or corrupt)"
             refuse(.forged, why, from: address, &context)
         }
     }
 
-    /// Counts and drops. Now and then it says so: here, and to the sender when `answer` tells what;
-    /// that is never longer than what it answers (S6).
+    /// Counts a rejected datagram and, subject to a rate limit, logs it. If `reply` is given, the
+    /// sender is also notified, unless the notice would be larger than the datagram; this prevents
+    /// UDP amplification (S6).
     private mutating func refuse(
         _ refusal: SealRefusal, _ why: String, answer: GossipNotice.Reason? = nil, to size: Int = 0,
         from address: Address, _ context: inout NodeContext
@@ -81,10 +84,10 @@ extension GossipGuard {
             return
         }
         context.log(
-            .warning, "gossip-turned-away",
+            .warning, "gossip-datagram-rejected",
             [
-                "why": .text(refusal.rawValue), "reason": .text(why),
-                "silenced": .count(silenced),
+                "reason": .text(refusal.rawValue), "detail": .text(why),
+                "suppressed": .count(silenced),
             ])
         guard let answer else { return }
         let notice = GossipNotice(cluster: context.configuration.cluster, reason: answer).encoded
@@ -99,23 +102,23 @@ extension GossipGuard {
         }
         let reason =
             switch notice.reason {
-            case .wantsSealed: "\(address) takes sealed gossip only (--gossip-encryption)"
+            case .wantsSealed: "\(address) accepts only encrypted gossip (--gossip-encryption)"
             case .hasNoKeys: "\(address) has no gossip key"
-            case .unknownKey: "\(address) does not hold the key that this node seals with"
+            case .unknownKey: "\(address) does not have this node's primary gossip key"
             case .otherCluster:
                 "\(address) belongs to cluster \"\(notice.cluster)\", this node to"
                     + " \"\(context.configuration.cluster)\""
             }
         context.log(
-            .warning, "gossip-not-heard", ["reason": .text(reason), "silenced": .count(silenced)])
+            .warning, "gossip-rejected-by-peer", ["reason": .text(reason), "suppressed": .count(silenced)])
     }
 
-    /// Logs now and then what gossip itself has refused.
+    /// Logs a rejection by the membership protocol, subject to a rate limit.
     mutating func log(_ refusal: Refusal, _ context: inout NodeContext) {
         guard refusals.admit(refusal, now: context.now.instant) != nil else { return }
         let isDuplicate = if case .duplicateID = refusal { true } else { false }
         context.log(
-            isDuplicate ? .error : .warning, "gossip-refused",
+            isDuplicate ? .error : .warning, "gossip-rejected",
             ["reason": .text(Self.words(refusal))])
     }
 
@@ -124,14 +127,13 @@ extension GossipGuard {
         case .wrongCluster(let mine, let theirs, let address):
             "this node belongs to cluster \"\(mine)\", \(address) belongs to \"\(theirs)\""
         case .duplicateID(let id, let address):
-            "\(address) runs under the id of this node, \(id); give each node its own name or"
-                + " data directory"
+            "\(address) uses this node's id \(id); give each node its own name or data directory"
         case .otherFormat(let format, let address):
-            "\(address) speaks gossip format \(format)"
-        case .undecodable(let address): "undecodable datagram from \(address)"
+            "\(address) uses unsupported gossip format \(format)"
+        case .undecodable(let address): "malformed datagram from \(address)"
         case .implausible(let id, let incarnation, let address):
-            "\(address) claims incarnation \(incarnation) of \(id)"
-        case .tableFull(let id, let address): "no room for \(id) at \(address)"
+            "\(address) sent an implausible incarnation \(incarnation) for node \(id)"
+        case .tableFull(let id, let address): "member table is full; cannot add node \(id) at \(address)"
         }
     }
 }

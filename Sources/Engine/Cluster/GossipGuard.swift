@@ -1,11 +1,11 @@
 package import GrepvineDistCore
 package import GrepvineGossip
 
-/// A datagram whose seal the edge has opened.
+/// A gossip datagram that the runtime has authenticated and decrypted.
 package struct OpenedDatagram: Hashable, Sendable {
     package var body: ArraySlice<UInt8>
     package var nonce: GossipNonce
-    /// What it had on the wire.
+    /// Size of the encrypted datagram in bytes.
     package var size: Int
 
     package init(body: ArraySlice<UInt8>, nonce: GossipNonce, size: Int) {
@@ -15,13 +15,13 @@ package struct OpenedDatagram: Hashable, Sendable {
     }
 }
 
-/// A sealed datagram that the edge could not open.
+/// Describes an encrypted gossip datagram that the runtime could not decrypt.
 package struct UnopenedDatagram: Hashable, Sendable {
     package enum Reason: Hashable, Sendable {
         case malformed
         case otherCluster(String)
         case unknownKey(KeyID)
-        /// Damaged on the way, or made by somebody without the key.
+        /// Authentication failed: the datagram was corrupted in transit or created without the key.
         case forged(KeyID)
     }
 
@@ -34,28 +34,30 @@ package struct UnopenedDatagram: Hashable, Sendable {
     }
 }
 
-/// Why a datagram is not listened to (S6).
+/// The reason why a datagram failed the encryption and replay checks (S6).
 package enum SealRefusal: String, CaseIterable, Sendable {
-    case inClear = "in-clear"
+    case inClear = "unencrypted"
     case noKeys = "no-keys"
     case unknownKey = "unknown-key"
     case forged
     case replayed
-    case earlierLife = "earlier-life"
+    case earlierLife = "previous-boot"
     case otherCluster = "other-cluster"
     case malformed
 }
 
-/// Decides which datagrams this node listens to, and counts the others.
+/// Applies the encryption policy and replay protection to incoming gossip, and counts rejected
+/// datagrams.
 package struct GossipGuard: Sendable {
     let encryption: GossipEncryption
     package private(set) var opened: UInt64 = 0
-    /// Notices of members that they refuse this node's datagrams.
+    /// Number of notices received from peers that reject this node's datagrams.
     package private(set) var notices: UInt64 = 0
     private var refused = [UInt64](repeating: 0, count: SealRefusal.allCases.count)
     private var replay: ReplayGuard
     private var limiter = LogLimiter<Subject>()
-    /// Gossip that is turned away is logged once in a while, so that nobody can flood the log.
+    /// Rate limit for logging rejections by the membership protocol, so that a sender cannot flood
+    /// the log.
     var refusals = LogLimiter<Refusal>()
 
     private struct Subject: Hashable {
@@ -72,17 +74,19 @@ package struct GossipGuard: Sendable {
         zip(SealRefusal.allCases, refused).first { $0.0 == refusal }?.1 ?? 0
     }
 
-    /// Senders whose nonces are remembered.
+    /// Number of senders whose nonces are tracked for replay protection.
     package var senders: Int { replay.count }
 
-    /// What of an opened datagram may go on; nil with the reason when nothing may.
+    /// Runs the replay check on a decrypted datagram. Returns the reason for rejecting it, or nil
+    /// to accept it.
     ///
-    /// Of an earlier life only a question for the member table is heard: that is how a node whose
-    /// clock was set back learns that it must raise its boot epoch (S1), and to play it again gets
-    /// nobody more than an answer that he cannot read.
+    /// From a previous boot of the sender, only a request for the member list is accepted. A node
+    /// whose clock was set back learns from the reply that it must raise its boot epoch (S1), and
+    /// an attacker who replays the request only gets an encrypted reply.
     ///
-    /// A later boot epoch than `latestBootEpoch` is that of a sender whose clock is days ahead. It
-    /// takes another one as soon as it knows better, and that one must not be taken for earlier.
+    /// A boot epoch above `maxBootEpoch` comes from a sender whose clock is days ahead, and is not
+    /// recorded. The sender will switch to a lower epoch, which must not be mistaken for a previous
+    /// boot.
     mutating func admit(
         _ datagram: GossipDatagram, _ nonce: GossipNonce, latestBootEpoch: UInt64
     ) -> SealRefusal? {
@@ -97,7 +101,8 @@ package struct GossipGuard: Sendable {
         return nil
     }
 
-    /// Counts; how many lines were kept back when one should be written now.
+    /// Counts a rejection. Returns the number of suppressed log lines if this one should be logged,
+    /// otherwise nil.
     mutating func note(_ refusal: SealRefusal, from address: Address, now: Instant) -> Int? {
         for (index, known) in SealRefusal.allCases.enumerated() where known == refusal {
             refused[index] += 1

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// What the membership protocol counts.
+/// Metrics of the membership protocol.
 extension MetricsReport {
     static func gossip(_ node: borrowing Node, _ report: inout Report) {
         let gossip = node.gossip.statistics
@@ -84,7 +84,7 @@ extension MetricsReport {
                 + "out.",
             UInt64(gossip.streamProbes))
         report.counter(
-            "gossip_stream_answers_total",
+            "gossip_stream_acks_total",
             "Failure detection probes by this node that were answered over TCP after UDP timed "
                 + "out. An increase suggests that UDP is lost or blocked.",
             UInt64(gossip.streamAnswers))
@@ -99,7 +99,7 @@ extension MetricsReport {
                 + "over TCP.",
             UInt64(gossip.syncs))
         report.counter(
-            "gossip_synced_claims_total",
+            "gossip_synced_updates_total",
             "Membership entries (one node's status each) that this node sent over TCP because its "
                 + "membership list differed from another node's.",
             UInt64(gossip.syncedClaims))
@@ -112,7 +112,7 @@ extension MetricsReport {
                 + "Higher values lengthen its failure detection timeouts.",
             node.gossip.health.score)
         report.gauge(
-            "gossip_queued_news",
+            "gossip_queued_updates",
             "Membership updates (such as joins and failures) that this node still has to spread "
                 + "through gossip.",
             node.gossip.queuedNews)
@@ -161,12 +161,13 @@ extension MetricsReport {
                 + "\(Double(offset.wholeMilliseconds) / 1000)\n"
         }
         report.header(
-            "member_accusers", "gauge",
+            "member_suspicion_reports", "gauge",
             "Nodes known to this node to suspect the given node (member) of having failed, "
                 + "counted up to 4; 0 unless that member is in the suspect state.")
         for member in others {
             report.text +=
-                "grepvine_member_accusers{member=\"\(member.name)\"} \(member.accusers)\n"
+                "grepvine_member_suspicion_reports{member=\"\(member.name)\"}"
+                    + " \(member.accusers)\n"
         }
     }
 }

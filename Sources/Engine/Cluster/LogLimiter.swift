@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// Lets one line about each subject through in every interval, and no more than 64 in that time:
-/// who floods a node does not flood its log.
+/// Rate limiter for log lines: allows one line per subject per interval, for at most 64 subjects at
+/// a time, so that a flood of bad input cannot flood the log.
 struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
     private struct Entry {
         var end: Instant
@@ -10,12 +10,13 @@ struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
 
     private static var capacity: Int { 64 }
     private let interval: Duration
-    /// Only ever looked up by subject.
+    /// Subjects that were logged recently. Behaviour does not depend on the iteration order.
     private var recent: [Subject: Entry] = [:]
 
     init(interval: Duration = .seconds(10)) { self.interval = interval }
 
-    /// How many lines about the subject were kept back before this one; nil to keep it back, too.
+    /// Returns nil if this line must be suppressed, otherwise the number of lines about the subject
+    /// suppressed since the last one.
     mutating func admit(_ subject: Subject, now: Instant) -> Int? {
         if let entry = recent[subject], now < entry.end {
             recent[subject]?.silenced += 1
@@ -29,7 +30,7 @@ struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
     }
 }
 
-/// Something about a peer that tends to go on.
+/// Identifies a recurring warning about a peer, for rate limiting.
 struct Trouble: Hashable, Sendable {
     let peer: NodeID
     /// The name of the log event.

@@ -3,9 +3,9 @@ import GrepvineGossip
 import GrepvineStorage
 package import GrepvineTransport
 
-/// Who may talk to this node: peers and clients of its own cluster (P5).
+/// The connection handshake, which admits only peers and clients of this node's cluster (P5).
 extension NodeContext {
-    /// What this node says first when it connects to a peer.
+    /// The first message that this node sends on a connection to a peer.
     package func hello() -> Hello {
         Hello(
             role: .node, cluster: configuration.cluster,
@@ -13,14 +13,14 @@ extension NodeContext {
             bootEpoch: bootEpoch, name: configuration.name)
     }
 
-    /// What it answers to somebody who connects.
+    /// Validates the hello of an incoming connection and returns the welcome or the rejection.
     mutating func greet(
         _ hello: Hello, from address: String, isPersistent: Bool
     ) -> Result<Welcome, RefusedError> {
         if let refusal = refusal(of: hello) {
             metrics.handshakesRefused += 1
             log(
-                .warning, "handshake-refused",
+                .warning, "handshake-rejected",
                 [
                     "caller": .text(hello.name), "address": .text(address),
                     "reason": .text(refusal.failure.message),
@@ -40,7 +40,8 @@ extension NodeContext {
         return .success(welcome)
     }
 
-    /// Whoever calls wants answers, and those go over this node's own connection.
+    /// Dials back a peer that has connected, because replies travel over this node's outgoing
+    /// connection.
     private mutating func called(by peer: NodeID, _ bootEpoch: UInt64) {
         if bootEpoch <= gossip.latestBootEpoch { peers.heard(bootEpoch, of: peer) }
         guard let index = peers.position(of: peer), !peers.all[index].isLinked else {
@@ -50,8 +51,8 @@ extension NodeContext {
         effects.append(.dial(peer))
     }
 
-    /// To other nodes no newer version than all live members know: until the last one is upgraded,
-    /// the cluster speaks as before.
+    /// The protocol versions to offer. Peers are offered no version above the highest that all live
+    /// members support, so a rolling upgrade keeps the old version until the last node is upgraded.
     private func spoken(to hello: Hello) -> ClosedRange<UInt16> {
         hello.role == .node
             ? ProtocolVersion.spoken(among: gossip.commonProtocol)
@@ -76,24 +77,25 @@ extension NodeContext {
             return Refused(
                 Failure(
                     .badRequest,
-                    "a later life of \(hello.name) than the caller's is known, at"
+                    "handshake rejected: node \(hello.name) is known with a newer boot"
+                        + " epoch, at"
                         + " \(peers[peer]?.address.description ?? "an unknown address")"))
         }
         guard hello.node == id else { return nil }
         return Refused(
             Failure(
                 .badRequest,
-                "the caller \(hello.name) has the id of this node, \(configuration.name); give"
-                    + " each node its own name or data directory"))
+                "handshake rejected: node \(hello.name) has the same id as node"
+                    + " \(configuration.name); give each node its own name or data directory"))
     }
 
-    /// A peer turned this node away: its words.
+    /// Logs that a peer rejected this node's handshake, with the peer's reason.
     package mutating func refused(by peer: NodeID, _ failure: Failure) {
-        warn(of: Trouble(peer: peer, name: "refused-by-peer"), failure.message)
+        warn(of: Trouble(peer: peer, name: "rejected-by-peer"), failure.message)
     }
 }
 
-/// A refusal as the failure of a `Result`.
+/// Wraps a handshake rejection as an `Error`, for use in a `Result`.
 package struct RefusedError: Error {
     package let refused: Refused
 }

@@ -3,17 +3,18 @@ import GrepvineGossip
 
 /// Applies membership changes to the context.
 extension NodeContext {
-    /// Another process runs under this node's id, and was there first (S1).
+    /// Stops this node because an older process already uses its node ID (S1).
     mutating func giveWay(to address: Address) {
         let reason =
-            "the name \(configuration.name) is taken: another process at \(address) runs under the"
-            + " id of this node at \(configuration.address), \(id), and the cluster knows that one;"
-            + " give each node its own --name or --data directory"
+            "the name \(configuration.name) is taken: the member at \(address) has the"
+                + " same id (\(id)) as this node at \(configuration.address); give each node"
+                + " its own --name or --data directory"
         log(.error, "duplicate-id", ["reason": .text(reason)])
         effects.append(.halt(reason))
     }
 
-    /// Peers remember a later start of this node than it does itself (S1).
+    /// Raises the boot epoch above the one that peers remember from a previous boot of this node
+    /// (S1).
     mutating func raiseBootEpoch(above known: UInt64) {
         bootEpoch = known + 1
         clock.rename(origin: NodeContext.origin(id, bootEpoch))
@@ -43,14 +44,14 @@ extension NodeContext {
         }
     }
 
-    /// Takes addresses and liveness from gossip, and keeps a connection to every member of the
-    /// topology and, before there is one, to every node in sight.
+    /// Rebuilds the peer table with addresses and liveness from gossip. The peers are all members
+    /// of the topology and all other nodes that gossip does not consider dead or departed.
     mutating func updatePeers() {
         var wanted: [NodeID: (name: String, address: Address)] = [:]
         for member in topology?.members ?? [] where member.id != id {
             wanted[member.id] = (member.name, member.address)
         }
-        // Where this node listens there is nobody else: an earlier life under another id at most.
+        // A member at this node's own address can only be a previous boot under another ID.
         for member in gossip.members
         where member.id != id && member.bootEpoch > 0
             && member.address != configuration.address
@@ -70,7 +71,8 @@ extension NodeContext {
                     now: now.instant)
             peer.name = wanted[id]!.name
             peer.address = wanted[id]!.address
-            // One that was not heard of in this life is as good as its connection.
+            // Until gossip has heard from a peer, only its connection determines whether it is
+            // reachable.
             if let seen = gossip.member(id), seen.bootEpoch > 0 {
                 peer.liveness = seen.liveness
             }

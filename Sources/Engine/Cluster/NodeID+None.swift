@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
 extension NodeID {
-    /// What gossip carries for the cluster id of a node without a cluster.
+    /// The all-zero ID. A node that has not joined a cluster gossips it as its cluster ID.
     static let none = NodeID(high: 0, low: 0)
 }

@@ -1,34 +1,37 @@
 package import GrepvineTransport
 
-/// A growing run of encoded frames with a bound (W6).
+/// Bounded send buffer of encoded frames for one peer (W6).
 package final class Outbox {
     private let limit: Int
-    // One thread owns an outbox, so these need no check of exclusive access.
+    // An outbox is used by one thread, so these properties skip Swift's run-time exclusivity
+    // checks.
     @exclusivity(unchecked) private var frames = IOBuffer()
-    /// Set while bodies for this peer are made smaller on the way.
+    /// Compresses frame bodies; nil if traffic to this peer is not compressed.
     @exclusivity(unchecked) var compressor: BodyCompressor?
-    /// Bytes of bodies that were compressed, before and after.
+    /// Total size in bytes of the compressed bodies, before and after compression.
     package private(set) var compressed = (before: UInt64(0), after: UInt64(0))
-    /// Frames that did not fit.
+    /// Number of frames and batch items dropped because the buffer was full.
     package private(set) var dropped: UInt64 = 0
 
-    /// The frame at the end to which more is added, and where it begins.
+    /// The last frame, while items can still be added to it, and its start offset.
     @exclusivity(unchecked) private var open: (header: FrameHeader, mark: Int)?
 
     init(limit: Int) { self.limit = limit }
 
-    /// The peer has not taken what it was sent before: repeating a question only adds to it.
+    /// Whether the connection is backed up with unsent data, in which case a retry would only
+    /// lengthen the queue.
     @exclusivity(unchecked) package private(set) var isHeld = false
 
     package var isEmpty: Bool { frames.isEmpty }
 
     package var count: Int { frames.count }
 
-    /// Whether there is room for much more.
+    /// Whether the outbox is not blocked and less than half full.
     var hasRoom: Bool { !isHeld && frames.count < limit / 2 }
 
-    /// Adds an item to the frame at the end if that is of the same kind, or to a new one: an id,
-    /// and perhaps a record. What does not fit is left out, and will be asked for again.
+    /// Appends an item (an ID and an optional record) to the last frame if that has the same kind,
+    /// otherwise to a new frame. An item that does not fit is dropped and left to the request's
+    /// retry.
     func add(
         _ header: @autoclosure () -> FrameHeader, _ kind: PeerKind, _ id: UInt64,
         _ record: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -48,7 +51,7 @@ package final class Outbox {
         frames.commit(8 + record.count)
     }
 
-    /// Size in bytes up to which more is added to a frame.
+    /// Size in bytes above which a batch frame takes no more items.
     private static let longest = 256 << 10
 
     private func close() {
@@ -63,7 +66,7 @@ package final class Outbox {
         _ = append(header, body)
     }
 
-    /// False when the frame did not fit: it will certainly not be sent.
+    /// Appends a frame. Returns false if it does not fit, in which case it is definitely not sent.
     func append(_ header: FrameHeader, _ body: [UInt8]) -> Bool {
         close()
         guard frames.count + FrameHeader.size + body.count <= limit else {
@@ -81,10 +84,11 @@ package final class Outbox {
         return true
     }
 
-    /// The connection takes nothing more now: the frames stay here until it does.
+    /// Records that the connection cannot take more data; frames stay buffered until the next
+    /// drain.
     package func hold() { isHeld = true }
 
-    /// Hands the bytes to `send` and forgets them.
+    /// Passes the buffered bytes to `send` and empties the outbox.
     package func drain(_ send: (UnsafeRawBufferPointer) -> Void) {
         close()
         isHeld = false
@@ -93,7 +97,7 @@ package final class Outbox {
         frames.shrink(keeping: 1 << 20)
     }
 
-    /// Puts them behind what waits in `output`, which costs nothing when that is empty.
+    /// Moves the buffered bytes to the end of `output`, without copying if `output` is empty.
     package func drain(into output: inout IOBuffer) {
         guard output.isEmpty else { return drain { output.append($0) } }
         close()

@@ -1,21 +1,23 @@
 import GrepvineDistCore
 
-/// Where the owners of each partition stand among the peers. Every operation asks for them, so they
-/// are found anew when topology or peers change: asking neither allocates nor counts references.
+/// Lookup table from each partition to the peer-table indexes of its owners. It is rebuilt when the
+/// topology or the peers change, so the lookup on every operation needs no allocation or reference
+/// counting.
 struct OwnerRoutes {
     /// One owner of a partition.
     struct Owner {
         fileprivate let packed: (peer: Int16, place: UInt16)
 
-        /// Where it stands among the peers; negative for this node, and for one that is no peer.
+        /// The owner's index in the peer table; negative for this node and for an owner that is not
+        /// in the table.
         var peer: Int { Int(packed.peer) }
-        /// Where it stands in the preference list; 0 for the preferred owner.
+        /// The owner's position in the partition's preference list; 0 for the preferred owner.
         var place: Int { Int(packed.place) }
     }
 
     /// The number of owners of each partition.
     let ownerCount: Int
-    /// One partition after the other.
+    /// `ownerCount` entries per partition, in partition order.
     private let owners: [Owner]
     private let owned: PartitionSet
 
@@ -35,10 +37,11 @@ struct OwnerRoutes {
         }
     }
 
-    /// The owners of a partition by id, beginning behind this node and ending with it. Unlike the
-    /// order of preference this is alike from key to key, so the processor guesses loops right.
+    /// Returns one owner of a partition. Owners are ordered by ID, rotated so that this node comes
+    /// last. Unlike the preference order, this order is similar for all keys, which helps branch
+    /// prediction in loops over owners.
     ///
-    /// - Parameter turn: below `ownerCount`.
+    /// - Parameter position: In `0..<ownerCount`.
     @inline(__always)
     func owner(_ turn: Int, of partition: Partition) -> Owner {
         owners[Int(partition.number) * ownerCount + turn]
@@ -46,7 +49,7 @@ struct OwnerRoutes {
 
     func isOwn(_ partition: Partition) -> Bool { owned.contains(partition) }
 
-    /// Where a peer stands in the preference list of a partition; nil unless it is an owner.
+    /// Returns a peer's position in the partition's preference list, or nil if it is not an owner.
     @inline(__always)
     func place(ofPeer peer: Int, in partition: Partition) -> Int? {
         for turn in 0..<ownerCount {

@@ -1,13 +1,13 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// The other nodes as this one reaches them, ascending by id: members of the topology and, before
-/// there is one, every node in sight.
+/// The other nodes that this node connects to, sorted by ID: the members of the topology and other
+/// live nodes known through gossip.
 package struct PeerTable {
     package internal(set) var all: [PeerState] = []
-    /// Rises with every new life of a peer.
+    /// Incremented whenever a higher boot epoch is seen for any peer.
     package private(set) var lives: UInt64 = 0
-    /// Shared by all peers whose frames are compressed: bodies are made one after the other.
+    /// Shared by all outboxes that compress, since only one body is compressed at a time.
     let compressor = BodyCompressor()
 
     package subscript(_ id: NodeID) -> PeerState? {
@@ -15,24 +15,26 @@ package struct PeerTable {
         return all[index]
     }
 
-    /// Whether asking it now makes sense (W5).
+    /// Whether the peer is connected and not dead or departed. Requests to other peers fail
+    /// immediately (W5).
     func isReachable(_ id: NodeID) -> Bool {
         position(of: id).map { all[$0].isReachable } ?? false
     }
 
-    /// Frames wait in the outbox, because the peer has not taken earlier ones.
+    /// Whether frames are waiting in the peer's outbox because its connection is backed up.
     package func isHeld(_ id: NodeID) -> Bool {
         position(of: id).map { all[$0].outbox.isHeld } ?? false
     }
 
-    /// The peer at a place understands frames with many writes, and there is room for them. Asks
-    /// for single fields, because the compiler would copy the peer for a property of it.
+    /// Whether the peer at `index` is reachable, supports batch frames and has outbox capacity.
+    /// Reads stored fields one by one, because calling a computed property would copy the whole
+    /// `PeerState`.
     func takesMany(at place: Int) -> Bool {
         all[place].isLinked && all[place].liveness != .dead && all[place].liveness != .left
             && all[place].protocolVersion >= 2 && all[place].outbox.hasRoom
     }
 
-    /// False for a life of a peer that a later one has replaced.
+    /// Returns false if a higher boot epoch is known for the peer.
     package func isPresent(_ bootEpoch: UInt64, of id: NodeID) -> Bool {
         position(of: id).map { all[$0].bootEpoch <= bootEpoch } ?? true
     }
@@ -54,7 +56,7 @@ package struct PeerTable {
     }
 }
 
-/// One other node.
+/// This node's view of one peer: address, connection state, liveness and send buffer.
 package struct PeerState {
     init(id: NodeID, outbox: Outbox, now: Instant) {
         (self.id, self.outbox, lost, heard) = (id, outbox, now, now)
@@ -63,24 +65,26 @@ package struct PeerState {
     package let id: NodeID
     package internal(set) var name = ""
     package internal(set) var address = Address(host: "", port: 0)
-    /// Frames for the peer, back to back, until the runtime takes them.
+    /// Encoded frames waiting for the runtime to send them to the peer.
     package let outbox: Outbox
-    /// The connection carries frames. Local evidence, never gossiped.
+    /// Whether this node's connection to the peer is established. Never gossiped.
     var isLinked = false
-    /// Since when it does not.
+    /// When the connection was last lost, or when the peer was added if it never connected.
     var lost: Instant
-    /// When its last frame came.
+    /// When the last frame from the peer arrived.
     var heard: Instant
-    /// The peer has connected, and the connection back to it is being made: answers wait for that.
+    /// Whether the peer has connected and this node is still dialing back. Replies are buffered
+    /// meanwhile.
     package internal(set) var isAwaited = false
-    /// The latest life of the peer that was heard of, by whatever way.
+    /// The highest boot epoch seen for the peer, in a handshake or through gossip.
     fileprivate(set) var bootEpoch: UInt64 = 0
-    /// What it and this node both speak.
+    /// The protocol version negotiated with the peer.
     var protocolVersion: UInt16 = 1
     var liveness = MemberStatus.Liveness.alive
-    /// How well data calls go. Local evidence as well.
+    /// Latency and circuit-breaker state of requests to the peer. Never gossiped.
     package internal(set) var route = RouteHealth()
 
-    /// Whether asking it now makes sense (W5).
+    /// Whether the peer is connected and not dead or departed. Requests to other peers fail
+    /// immediately (W5).
     var isReachable: Bool { isLinked && liveness != .dead && liveness != .left }
 }

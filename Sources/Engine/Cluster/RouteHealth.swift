@@ -1,32 +1,33 @@
 package import GrepvineDistCore
 import GrepvineGossip
 
-/// How well data calls to one peer go lately: local evidence, never gossiped, so that a slow peer
-/// is asked last at once while everybody still believes that it is alive (S4).
+/// Latency estimate and circuit breaker for requests to one peer. It is local and never gossiped,
+/// so a slow peer is deprioritised immediately, even while gossip considers it alive (S4).
 ///
-/// A breaker opens after some calls in a row without an answer, and lets one try through when its
-/// time is over; each failed try doubles the time.
+/// The breaker opens after several consecutive timeouts and allows a trial request after a backoff,
+/// which doubles with each failed trial.
 package struct RouteHealth: Hashable, Sendable {
-    /// Calls in a row without an answer that open the breaker.
+    /// Number of consecutive timeouts that open the breaker.
     static let patience = 3
     static let shortestPause = Duration.milliseconds(500)
     static let longestPause = Duration.seconds(10)
 
-    /// Smoothed time until an answer; nil before the first.
+    /// Moving average of the reply latency; nil before the first reply.
     package private(set) var latency: Duration?
-    /// What answers seldom take longer than (R3).
+    /// Estimate of the tail latency, which determines when a read is hedged (R3).
     package var tail = TailLatency()
-    /// The latency's bucket, in powers of two of a microsecond. All below a millisecond are equal.
+    /// Base-2 logarithm of the latency in microseconds. All latencies up to about a millisecond
+    /// share the lowest bucket.
     private var step = Self.lowestStep
     private static let lowestStep = 10
     private var silences = 0
     private var pause = Self.shortestPause
     private var closedUntil: Instant?
 
-    /// True while the peer is to be asked last.
+    /// Whether the backoff is still running, during which the peer is tried last.
     package func isAvoided(at now: Instant) -> Bool { closedUntil.map { now < $0 } ?? false }
 
-    /// The breaker is open, or waits for a try to succeed.
+    /// Whether the breaker is open or half-open (waiting for a trial request to succeed).
     package var isOpen: Bool { closedUntil != nil }
 
     mutating func answered(after time: Duration) {
@@ -41,8 +42,8 @@ package struct RouteHealth: Hashable, Sendable {
         closedUntil = nil
     }
 
-    /// A call went without an answer for as long as one waits. True when the breaker opens: the
-    /// peer deserves a probe.
+    /// Records a request that timed out. Returns true if this opens the breaker, in which case the
+    /// failure detector should probe the peer.
     mutating func wasSilent(at now: Instant) -> Bool {
         silences += 1
         guard silences >= Self.patience, !isAvoided(at: now) else { return false }
@@ -51,12 +52,12 @@ package struct RouteHealth: Hashable, Sendable {
         return true
     }
 
-    /// Order among reachable peers: avoided ones last, then by latency in powers of two, so that
-    /// small differences leave the topology's own order alone.
+    /// Sort key among reachable peers, lowest first: by latency bucket, with avoided peers last.
+    /// Buckets keep small latency differences from overriding the topology's preference order.
     func rank(at now: Instant) -> Int { (isAvoided(at: now) ? 64 : 0) + step }
 }
 
 extension WriteCoordinator.Reply {
-    /// The owner itself said something.
+    /// Whether the reply came from the replica, as opposed to a locally detected delivery failure.
     var isAnswer: Bool { self != .unreachable && self != .lost }
 }

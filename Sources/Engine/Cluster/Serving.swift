@@ -1,10 +1,11 @@
 package import GrepvineDistCore
 import GrepvineGossip
 
-/// What a client gets from a member, best first.
+/// How well a member can serve Redis clients, ordered from best to worst.
 package enum Serving: Int, Comparable {
     case whole
-    /// The member serves, and asks others for what it still lacks.
+    /// The member serves requests, but relies on other replicas for data that it has not yet
+    /// recovered.
     case filling
     case away
 
@@ -12,8 +13,8 @@ package enum Serving: Int, Comparable {
 }
 
 extension NodeContext {
-    /// The node that clients are sent to with keys of the partition; nil when no owner can be
-    /// reached.
+    /// The node to report to Redis Cluster clients as the partition's master: the first owner with
+    /// the best availability. Nil if no owner is available.
     package func master(of partition: Partition, _ replica: borrowing LocalReplica) -> NodeID? {
         var best: (id: NodeID, standing: Serving)?
         for owner in topology?.owners(of: partition) ?? [] {
@@ -24,7 +25,7 @@ extension NodeContext {
         return best?.id
     }
 
-    /// A member without a Redis port is away to those who ask for one.
+    /// Returns a member's availability. A peer without a Redis port counts as unavailable.
     package func standing(of member: NodeID, _ replica: borrowing LocalReplica) -> Serving {
         if member == id { return replica.unsynced == 0 ? .whole : .filling }
         guard isReachable(member), let seen = gossip.member(member),
@@ -33,7 +34,8 @@ extension NodeContext {
         return seen.metadata.recovering == 0 ? .whole : .filling
     }
 
-    /// Where a member is now, which may not be where it was when the topology was made.
+    /// A member's current address and Redis port, which may differ from those recorded in the
+    /// topology.
     package func face(of member: Member) -> (address: Address, respPort: UInt16) {
         guard member.id != id else { return (configuration.address, configuration.respPort) }
         guard let seen = gossip.member(member.id), seen.metadataVersion > 0 else {

@@ -4,12 +4,13 @@ import GrepvineDistCore
 package struct ClientReplies: ~Copyable {
     /// Replies to fast-path GETs and SETs.
     package var plain = PlainReplies()
-    /// Requests of one connection for one key; a reply releases the next request.
+    /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = KeyOrder()
     /// Bytes of the values in reply effects, valid while the effects have not been taken.
     private var valueBytes = 0
 
-    /// Bytes that wait for the runtime. Front ends start no more reads above a limit (W6).
+    /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when
+    /// this exceeds a limit (W6).
     func pendingBytes(hasEffects: Bool) -> Int { (hasEffects ? valueBytes : 0) + plain.bytes }
 
     mutating func add(_ response: Response, to id: RequestID, in effects: inout [Effect]) {
@@ -21,13 +22,13 @@ package struct ClientReplies: ~Copyable {
         effects.append(.reply(response, id))
     }
 
-    /// Replies to a Redis client that its SET is done, or that the key of its GET does not exist.
+    /// Adds a fast-path reply without a value: a successful SET, or a GET of a missing key.
     mutating func add(plainly kind: PlainReplies.Kind, to id: RequestID, wrote: Version = .zero) {
         if id.line != 0 { order.answered(id.line, wrote: wrote) }
         plain.append(kind, to: id)
     }
 
-    /// Replies to the GET of a Redis client.
+    /// Adds the fast-path reply to a GET that found a value.
     mutating func add(value: UnsafeRawBufferPointer, to id: RequestID) {
         if id.line != 0 { order.answered(id.line, wrote: .zero) }
         plain.append(value: value, to: id)

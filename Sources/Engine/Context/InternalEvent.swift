@@ -1,60 +1,63 @@
 import GrepvineDistCore
 
-/// What one part of a node tells another or wants of it. `Node.passOn` takes it there.
+/// A notification or request from one component of a node to another, delivered by
+/// `Node.dispatchEvents`.
 enum InternalEvent {
-    // Of the owners of partitions.
-    /// An owner may lack something of the partition.
+    // Events about replicas and peers.
+    /// The given owner may be missing writes in the partition.
     case dirty(Partition, at: NodeID)
-    /// The given owners have missed a write that others have taken.
+    /// The given owners missed a write that other owners accepted, and need hints.
     indirect case missed(PendingWrite, by: [NodeID])
-    /// An owner is silent for longer than usual, again and again.
+    /// Several consecutive requests to the peer have timed out.
     case silent(NodeID)
-    /// This node does not hold any more what it has acknowledged.
+    /// This node has lost data that it had acknowledged.
     case lost
-    /// This node has forgotten its old records of a partition, because the other owners had settled
-    /// them without it.
+    /// This node discarded its old records of a partition, because the other owners advanced the
+    /// purge horizon without it.
     case forgot(Partition)
-    /// The marks of a flush are on the disk: a restart does not bring back what it deleted.
+    /// The checkpoint that records a flush is on disk, so a restart cannot restore the flushed
+    /// keys.
     case flushed(UInt64, for: NodeID)
-    /// What others must know of this node has changed.
+    /// The metadata that this node gossips about itself needs updating.
     case metadata
 
     /// A message that this node has sent to itself.
     indirect case message(any DecodedMessage, Envelope)
-    /// A message about this search could not be sent to its owner.
+    /// A message for this grep search could not be sent to the replica.
     case searchLost(UInt64)
 
-    // Of single keys.
-    /// A key is to be read.
+    // Events about individual keys.
+    /// Requests a quorum read.
     indirect case read(ReadOrder)
-    /// A record that has its version is to go to its owners.
+    /// Requests replication of a record that already has a version.
     indirect case write(PendingWrite)
-    /// A change is to get a version and to go to the owners of its key.
+    /// Requests that a mutation be assigned a version and replicated to the owners of its key.
     indirect case change(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
-    /// A read of an operation or a program has ended.
+    /// A read requested by another component has finished.
     indirect case hasRead(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
-    /// A write that no client waits for has ended.
+    /// A write requested by another component, not directly by a client, has finished.
     indirect case hasWritten(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
-    /// Something was written to a key that clients of this node wait for.
+    /// A key on which clients of this node are blocked was written.
     case arrived(KeyHash)
-    /// A program has published something.
+    /// A transaction or script published a Pub/Sub message.
     case publish([UInt8], to: [UInt8])
 }
 
-/// A read that an operation or a program needs.
+/// A quorum read on behalf of an atomic command or transaction.
 struct ReadOrder {
     let key: Key
     let ballot: Version?
     let purpose: PendingRead.Purpose
-    /// An owner is known to hold this.
+    /// A version that some owner is known to store; the read must return at least this version.
     let atLeast: Version
     let deadline: Instant
 }
 
 extension NodeContext {
-    /// An operation or a program needs to know what a majority of the owners stores.
+    /// Starts a quorum read for an atomic command or transaction.
     ///
-    /// - Parameter ballot: they are to take nothing older than this afterwards (C2).
+    /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
+    ///   (C2).
     mutating func read(
         _ key: Key, under ballot: Version?, for purpose: PendingRead.Purpose,
         atLeast: Version = .zero, until deadline: Instant
@@ -66,15 +69,15 @@ extension NodeContext {
                     deadline: deadline)))
     }
 
-    /// What an operation or a program has made of a key goes to all owners under its ballot, which
-    /// is the version of the record.
+    /// Replicates the result of an atomic command or transaction to all owners (Paxos phase 2). The
+    /// record's version is the ballot.
     ///
-    /// This node's own store takes it last if no other record belongs to it: when somebody else was
-    /// first, one other owner that says so is enough to begin anew, while a third one is away.
+    /// A single record is applied to the local store last. If another proposer has preempted the
+    /// write, one rejection then suffices to retry safely, even while a third owner is down.
     ///
     /// - Parameters:
-    ///   - isAlone: no other record must be there when this one is.
-    ///   - answers: see `HandedAnswers`.
+    ///   - isSingleRecord: Whether the record is valid without any other record being written.
+    ///   - answers: Encoded replies to forwarded commands; see `ForwardedReplies`.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isAlone: Bool = false,
         answers: [UInt8] = []

@@ -7,18 +7,19 @@ extension NodeContext {
         effects.append(.log(LogEvent(level, name, fields)))
     }
 
-    /// A warning that any client may cause as often as it likes: seen once in a while.
+    /// Logs a warning, rate-limited by event name because clients can trigger it at will.
     package mutating func warn(_ name: String, _ fields: KeyValuePairs<String, LogValue>) {
         guard warnings.admits(name, now: now.instant) else { return }
         log(.warning, name, fields)
     }
 
-    /// One line, and the next one says how many there would have been.
+    /// Logs a rate-limited warning about a peer, with the number of occurrences suppressed since
+    /// the last one.
     mutating func warn(of trouble: Trouble, _ reason: String? = nil) {
         guard let silenced = warnings.admit(trouble, now: now.instant) else { return }
         var event = LogEvent(.warning, trouble.name, ["peer": .text(name(of: trouble.peer))])
         if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }
-        if silenced > 0 { event.fields.append(.init(name: "again", value: .count(silenced))) }
+        if silenced > 0 { event.fields.append(.init(name: "suppressed", value: .count(silenced))) }
         effects.append(.log(event))
     }
 }

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// The other nodes, as far as every part deals with them.
+/// Peer lookup, messaging and latency tracking for all components.
 extension NodeContext {
     package func isOwner(of partition: Partition) -> Bool { routes.isOwn(partition) }
 
@@ -11,8 +11,8 @@ extension NodeContext {
         topology?.member(node)?.name ?? peers[node]?.name ?? node.short
     }
 
-    /// Sends a message to a peer or to this node itself, which gets it once the sending part has
-    /// returned. False when it certainly will not be sent.
+    /// Sends a message to a peer or to this node. A message to this node is delivered after the
+    /// sending component returns. Returns false if the message definitely will not be sent.
     mutating func send<Message: DecodedMessage>(
         _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil,
         isDated: Bool = false
@@ -27,9 +27,11 @@ extension NodeContext {
         return true
     }
 
-    /// Puts an encoded message into the peer's outbox. False when it certainly will not be sent.
+    /// Appends an encoded message to the peer's outbox. Returns false if it definitely will not be
+    /// sent.
     ///
-    /// - Parameter isDated: whoever gets it must know how long it was on its way.
+    /// - Parameter includesSendTime: Whether the header's clock must reflect the current time, so
+    ///   that the receiver can compute the frame's age.
     mutating func send(
         _ kind: PeerKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
         deadline: Instant? = nil, isDated: Bool = false
@@ -45,33 +47,35 @@ extension NodeContext {
         return peers.all[index].outbox.append(header, body)
     }
 
-    /// How long a frame was on its way that was sent dated. A process that was stopped finds what
-    /// came meanwhile, and does not see how old it is. Clocks differ by some tenths of a second.
+    /// Time since a frame was sent with `includesSendTime`, accurate to the clock skew of a few
+    /// tenths of a second. A process that resumes after a pause has no other way to tell that
+    /// buffered frames are old.
     func age(of header: FrameHeader, from peer: NodeID) -> Duration {
         guard let peer = peers[peer], peer.protocolVersion >= ProtocolVersion.datesOperations
         else { return .zero }
         return max(.zero, now.wall - HybridClock(rawValue: header.clock).wall)
     }
 
-    /// Since when nothing has come from a peer.
+    /// Time since the last frame arrived from the peer.
     func silence(of peer: NodeID) -> Duration {
         peers[peer].map { now.instant - $0.heard } ?? .zero
     }
 
-    /// How long the nearest of the other nodes takes to answer: 1 to 100 ms.
+    /// The lowest reply latency among reachable peers, clamped to between 1 and 100 ms.
     var roundTrip: Duration {
         let nearest = peers.all.filter(\.isReachable).compactMap(\.route.latency).min()
         return min(max(.milliseconds(1), nearest ?? .zero), .milliseconds(100))
     }
 
-    /// An owner answered a call that was sent once.
+    /// Records the latency of a reply. Only requests that were not retransmitted give a valid
+    /// sample.
     mutating func noteAnswer(of owner: NodeID, after time: Duration) {
         guard let index = peers.position(of: owner) else { return }
         peers.all[index].route.answered(after: time)
     }
 
-    /// An owner let a call wait until it was sent again. When that goes on, membership looks after
-    /// it.
+    /// Records that a request to the owner timed out. Repeated timeouts open its circuit breaker
+    /// and alert the failure detector.
     mutating func noteSilence(of owner: NodeID) {
         guard let index = peers.position(of: owner), peers.all[index].isLinked,
             peers.all[index].route.wasSilent(at: now.instant)
@@ -81,11 +85,12 @@ extension NodeContext {
         events.append(.silent(owner))
     }
 
-    /// A peer that has let several calls wait, and whose next one is not worth waiting for.
+    /// Whether several consecutive requests to the peer have timed out, so its next reply is not
+    /// worth waiting for.
     func isSilent(_ node: NodeID) -> Bool { peers[node]?.route.isAvoided(at: now.instant) ?? false }
 
-    /// This node first when it is an owner, then the others by how well they answer, those that
-    /// cannot be reached last.
+    /// Sorts owners in the order to contact them: this node, then reachable peers by health and
+    /// latency, then unreachable peers.
     func preferred(_ owners: [NodeID]) -> [NodeID] {
         func rank(_ owner: NodeID) -> Int {
             guard owner != id else { return -1 }
@@ -96,14 +101,17 @@ extension NodeContext {
             .map(\.2)
     }
 
-    /// - Parameter stamp: the clock that the frame tells; the latest stamp for nil.
+    /// Builds a frame header with the current topology epoch.
+    ///
+    /// - Parameter timestamp: The clock value to send; nil for the latest timestamp.
     func header(of kind: PeerKind, request: UInt64 = 0, stamp: HybridClock? = nil) -> FrameHeader {
         FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
             clock: (stamp ?? clock.latest).rawValue)
     }
 
-    /// Older versions do not know `takesGaps`; they always answer with what they have.
+    /// Whether the peer understands the `allowsStale` flag. Older protocol versions always reply
+    /// with the data they have.
     func knowsGaps(_ peer: NodeID) -> Bool {
         peers[peer].map { $0.protocolVersion >= ProtocolVersion.sendsValues } ?? true
     }

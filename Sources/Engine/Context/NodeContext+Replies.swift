@@ -1,15 +1,15 @@
 package import GrepvineDistCore
 
-/// What clients are told.
+/// Replies to clients, and failures that several components return.
 extension NodeContext {
     mutating func reply(_ response: Response, to id: RequestID) {
         replies.add(response, to: id, in: &effects)
     }
 
-    /// The runtime has nothing to carry out or to hand over.
+    /// Whether no effects or replies are waiting for the runtime.
     package var isSettled: Bool { effects.isEmpty && replies.plain.isEmpty }
 
-    /// Why no key may have so many bytes; nil when it may.
+    /// Returns the failure for a key of `count` bytes, or nil if that length is valid.
     package func refusal(ofKey count: Int) -> Failure? {
         (1...Key.longest).contains(count) ? nil : Self.badKey(count)
     }
@@ -32,11 +32,12 @@ extension NodeContext {
     }
 
     static func badKey(_ count: Int) -> Failure {
-        Failure(.badRequest, "key is \(count) bytes, it must have 1 to \(Key.longest)")
+        Failure(.badRequest, "key is \(count) bytes, the length must be 1 to \(Key.longest) bytes")
     }
 
-    /// What a node stamps with a clock that nobody has confirmed could be refused by all others.
-    /// While its clock is wrong it goes by the time of the others, and leaves writing to them.
+    /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could
+    /// reject timestamps from a clock that is unconfirmed or skewed, so such a node leaves writes
+    /// to the other members.
     mutating func knowsTime(_ id: RequestID) -> Bool {
         if isSoleOwner { return true }
         if !time.isKnown {
@@ -53,13 +54,12 @@ extension NodeContext {
         let error = time.error
         return Failure(
             .clockSkew,
-            "the wall clock of this node is \(Int(error.magnitude / .milliseconds(1))) ms"
-                + " \(error > .zero ? "ahead of" : "behind") those of the other members; set it, or"
-                + " ask another node; nothing was written")
+            "this node's wall clock is \(Int(error.magnitude / .milliseconds(1))) ms"
+                + " \(error > .zero ? "ahead of" : "behind") the cluster time (correct it or"
+                + " use another node); nothing was written")
     }
 
     static let timeUnknown = Failure(
         .notReady,
-        "this node has just started and still asks the other members for the time;"
-            + " nothing was written")
+        "this node has just started and has not yet learned the cluster time; nothing was written")
 }

@@ -9,7 +9,7 @@ package struct NodeContext: ~Copyable {
     // Identity.
     package let configuration: NodeConfiguration
     let id: NodeID
-    /// Rises with every start (S1).
+    /// Identifies this boot of the node; increases with every start (S1).
     var bootEpoch: UInt64
 
     // Time.
@@ -19,33 +19,36 @@ package struct NodeContext: ~Copyable {
     /// The wall time that the members agree on.
     var time: ClusterTime
     var timers: Timers
-    /// Caches `endOfOperation`: adding a duration takes longer than most of what a request needs.
+    /// Caches `operationDeadline`, because adding a `Duration` is expensive relative to the rest of
+    /// a request.
     private var latestEnd = (of: Instant.distantFuture, end: Instant.distantFuture)
     let retryNanoseconds: Int64
 
     // The cluster.
     package var topology: Topology? { didSet { findRoutes() } }
     private(set) var routes = OwnerRoutes()
-    /// The cluster has one member, so this node answers everything by itself.
+    /// Whether this node is the cluster's only member and so serves every request locally.
     var isSoleOwner = false
     package var gossip: Membership
     package var peers = PeerTable()
 
     // Output.
-    /// What the runtime is to do.
+    /// Effects waiting for the runtime to perform them.
     package var effects: [Effect] = []
     package var replies = ClientReplies()
-    /// Notifications between components, until `Node.passOn` delivers them.
+    /// Notifications between components, until `Node.dispatchEvents` delivers them.
     var events: [InternalEvent] = []
     package var metrics = NodeMetrics()
     var warnings = WarningLimits()
 
     private var lastID: UInt64
-    /// Never set. A value with such a property lives in memory, never in registers. Without it the
-    /// compiler checks moves of this large type for minutes (swiftlang/swift#92103).
+    /// Always nil. An existential property makes the struct address-only (never held in registers).
+    /// Without it, the compiler's move checker takes minutes on this large type
+    /// (swiftlang/swift#92103).
     private let inMemory: (any Sendable)? = nil
 
-    /// - Parameter firstID: random, so that a reply to a previous boot matches no request.
+    /// - Parameter firstID: A random start for request IDs, so that a reply meant for a previous
+    ///   boot matches no request.
     init(
         configuration: NodeConfiguration, id: NodeID, bootEpoch: UInt64,
         gossip: consuming Membership, firstID: UInt64, now: Moment
@@ -63,13 +66,13 @@ package struct NodeContext: ~Copyable {
         metrics.started = now.wall
     }
 
-    /// Sets a timer that fires after a pause.
+    /// Schedules a timer to fire after `delay`.
     mutating func goOn(_ deadline: Deadline, after pause: Duration) {
         timers.add(deadline, after: pause, now: now.instant)
     }
 
-    /// What expired before that has expired for sure: nothing, as long as this node does not know
-    /// the time.
+    /// The time before which an expiry has passed on every node, allowing for clock skew. Zero
+    /// until this node knows the cluster time.
     func certainlyPast() -> WallTime {
         time.isKnown || isSoleOwner ? now.certainlyPast : WallTime(milliseconds: 0)
     }
@@ -78,12 +81,12 @@ package struct NodeContext: ~Copyable {
         _read { yield configuration.timeouts }
     }
 
-    /// To be called when there are other members or other peers.
+    /// Rebuilds `routes`. Must be called whenever the topology or the peer table changes.
     mutating func findRoutes() {
         routes = topology.map { OwnerRoutes($0, own: id, peers) } ?? OwnerRoutes()
     }
 
-    /// Each key has one owner, whose word is all that any level asks for.
+    /// Whether each key has a single owner, whose reply satisfies every consistency level.
     var hasSingleCopies: Bool { routes.ownerCount == 1 }
 
     var endOfOperation: Instant {
@@ -99,32 +102,34 @@ package struct NodeContext: ~Copyable {
         _read { yield configuration.limits }
     }
 
-    /// Hashes id and boot epoch: never the same again after a restart (V2).
+    /// The origin (writer ID) in this node's versions: a hash of node ID and boot epoch, so it is
+    /// never reused after a restart (V2).
     static func origin(_ id: NodeID, _ bootEpoch: UInt64) -> UInt64 {
         Mix.fold(
             Mix.fold(id.high ^ 0x9e37_79b9_7f4a_7c15, id.low), bootEpoch ^ 0xd1b5_4a32_d192_ed03)
     }
 
-    /// An owner may lack something of the partition.
+    /// Tells anti-entropy that the owner may be missing writes in the partition.
     mutating func markDirty(_ partition: Partition, at owner: NodeID) {
         events.append(.dirty(partition, at: owner))
     }
 
-    /// Some owner may lack something of the partition.
+    /// Tells anti-entropy that any owner of the partition may be missing writes.
     mutating func markDirty(_ partition: Partition) {
         for owner in topology?.owners(of: partition) ?? [] { markDirty(partition, at: owner) }
     }
 
-    /// Boot epochs are start times: one that is a day ahead is a mistake or a lie.
+    /// The highest plausible boot epoch. Epochs are start times in milliseconds, so one more than a
+    /// day ahead comes from a wrong clock or is forged.
     var latestBootEpoch: UInt64 { UInt64(max(0, now.wall.milliseconds)) + 86_400_000 }
 
-    /// What a restart needs goes to stable storage before anything is sent.
+    /// Asks the runtime to persist the node ID, boot epoch and topology before it sends anything.
     mutating func persist() {
         effects.append(
             .persist(PersistentState(id: id, bootEpoch: bootEpoch, topology: topology)))
     }
 
-    /// The name of a request, a stream or a search.
+    /// Returns a new ID for a request, grep stream or search.
     mutating func nextID() -> UInt64 {
         lastID += 1
         return lastID

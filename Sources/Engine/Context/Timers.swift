@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// The pending timers of all components of a node.
 struct Timers {
     private var coarse: Deadlines<Deadline>
-    /// For pauses of a few milliseconds, which `coarse` would make ten times as long.
+    /// Wheel with 1 ms ticks, for short delays that the 10 ms ticks of `coarse` would inflate.
     private var fine: Deadlines<Deadline>
 
     init(now: Instant) {
@@ -16,7 +16,7 @@ struct Timers {
 
     mutating func add(_ deadline: Deadline, due: Instant) { coarse.add(deadline, due: due) }
 
-    /// Adds a timer that is accurate to a millisecond if the pause is shorter than a second.
+    /// Adds a timer, with millisecond resolution if the delay is shorter than a second.
     mutating func add(_ deadline: Deadline, after pause: Duration, now: Instant) {
         if pause < .seconds(1) {
             fine.add(deadline, due: now + pause)

@@ -10,7 +10,8 @@ struct WarningLimits {
         byEvent.admit(event, now: now) != nil
     }
 
-    /// How many warnings about the peer were suppressed before this one; nil to suppress it too.
+    /// Returns nil if this warning must be suppressed, otherwise the number suppressed since the
+    /// last one.
     mutating func admit(_ trouble: Trouble, now: Instant) -> Int? {
         byPeer.admit(trouble, now: now)
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What went for room, and what a key costs.
+/// Metrics for the memory limit, memory per key and eviction.
 extension MetricsReport {
     static func evictions(_ node: borrowing Node, _ report: inout Report) {
         let store = node.store.statistics
@@ -18,12 +18,13 @@ extension MetricsReport {
             store.bytesPerKey)
         report.counter(
             "evictions_total",
-            "Keys evicted from this node to free memory, by reason: limit (not read recently), "
-                + "expired (TTL had run out), told (another replica evicted the key).",
+            "Keys evicted from this node to free memory, by reason: limit (not read"
+                + " recently), expired (TTL had run out), peer (another replica evicted the"
+                + " key).",
             by: "reason",
             [
                 ("limit", store.evictions.untouched), ("expired", store.evictions.expired),
-                ("told", store.evictions.told),
+                ("peer", store.evictions.told),
             ])
         report.counter(
             "evicted_copies_total",
@@ -31,12 +32,12 @@ extension MetricsReport {
                 + "treats the value as already evicted.",
             node.metrics.evictedCopies)
         report.gauge(
-            "evictions_remembered",
+            "eviction_history_entries",
             "Evicted keys that this node still tracks, so that repair does not copy their values "
                 + "back from other replicas.",
             store.evictionsRemembered)
         report.gauge(
-            "eviction_memory_bytes",
+            "eviction_history_bytes",
             "Memory this node uses to track evicted keys so that repair does not restore their "
                 + "values, in bytes.",
             store.evictionMemoryBytes)

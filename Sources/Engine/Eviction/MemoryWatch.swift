@@ -1,18 +1,19 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Whether the memory limit keeps this node from taking writes, for people to know (E1).
+/// Tracks whether the memory limit is causing writes to be rejected, and reports it to operators in
+/// the log and the node's health (E1).
 struct MemoryWatch {
-    /// Records for which the store had no room, as of the last look.
+    /// The store's count of records rejected for lack of memory, as of the last check.
     private var refused: UInt64 = 0
-    /// The memory counts as full until so long after the last refusal.
+    /// Memory is reported as full until this time, ten seconds after the last rejection.
     private var fullUntil = Instant.start
     private(set) var isFull = false
-    /// When the log says it again, and how many refusals it has told of.
+    /// The earliest time for the next warning, and the rejection count at the previous warning.
     private var again = Instant.start
     private var told: UInt64 = 0
 
-    /// One line a minute while writes are refused for want of memory.
+    /// Updates `isFull`, and logs a warning once a minute while memory is full.
     mutating func watch(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         let refused = replica.store.refusals
         let hasNoRoom = replica.store.isFull && context.limits.eviction == .noeviction
@@ -25,32 +26,34 @@ struct MemoryWatch {
         context.log(
             .warning, "memory-full",
             [
-                "used": .count(replica.store.usedBytes), "room": .count(replica.store.room ?? 0),
+                "used": .count(replica.store.usedBytes), "capacity": .count(replica.store.room ?? 0),
                 "limit": .count(context.limits.memory ?? 0),
                 "eviction": .text(context.limits.eviction.rawValue),
-                "refused": .count(refused - told), "hint": .text(Self.hint),
+                "rejected": .count(refused - told), "hint": .text(Self.hint),
             ])
         again = context.now.instant + .seconds(60)
         told = refused
     }
 
     static let hint =
-        "raise --max-memory, delete or expire keys, or let --eviction s3fifo make room"
+        "raise --max-memory, delete or expire keys, or enable eviction with --eviction s3fifo"
 }
 
 extension Node {
-    /// What is wrong with a node that serves all the same.
+    /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
     package var complaint: String? {
         if let refusal = context.metrics.disk?.refusal {
-            return "the disk takes no more, writes are refused and reads go on: \(refusal)"
+            return "cannot write to disk, so writes are rejected and only reads are served:"
+                + " \(refusal)"
         }
         if let disk = context.metrics.disk, disk.free < disk.largest {
             return
-                "the disk is nearly full: \(disk.free) bytes are left, and then writes are refused"
+                "the disk is nearly full (\(disk.free) bytes free); writes will be"
+                    + " rejected when it is full"
         }
         guard memory.isFull else { return nil }
-        return "memory is full, writes are refused and reads go on:"
-            + " \(store.usedBytes) of \(store.room ?? 0) bytes for records are in use;"
+        return "memory is full (\(store.usedBytes) of \(store.room ?? 0) bytes for records"
+            + " in use), so writes are rejected and only reads are served;"
             + " \(MemoryWatch.hint)"
     }
 }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `watermark`: how far back may writes of yours be under way?
+/// Asks a member for its watermark: the timestamp below which it has no writes in flight.
 struct WatermarkMessage: EmptyMessage {
     static let kind = PeerKind.watermark
 
@@ -11,7 +11,8 @@ struct WatermarkMessage: EmptyMessage {
     }
 }
 
-/// `watermarkReply`: below this stamp every write of the sender has reached all of its owners (T1).
+/// Carries the sender's watermark. Every write that the sender coordinated below this timestamp has
+/// reached all of its owners (T1).
 struct WatermarkReplyMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.watermarkReply
 
@@ -36,7 +37,8 @@ struct WatermarkReplyMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `prepare`: raise the fence of a partition, and tell what you hold up to there (T2).
+/// Starts a tombstone GC round. The receiver raises the partition's purge horizon to `limit` and
+/// replies with a digest of its records up to that timestamp (T2).
 struct PrepareMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.prepare
 
@@ -69,7 +71,8 @@ struct PrepareMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `prepared`: what the sender holds up to the limit of the round; nil when it takes no part.
+/// Reply to `HorizonProposeMessage`: the digest of the sender's records up to the round's limit, or
+/// nil if the sender cannot take part.
 struct PreparedMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.prepared
 
@@ -102,8 +105,8 @@ struct PreparedMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `settled`: all owners hold the same up to the limit of the round (T4). The bytes are those of
-/// `prepare`.
+/// Completes a tombstone GC round: all participants hold the same records up to the round's limit,
+/// so they may purge the tombstones below it (T4). Encoded like `HorizonProposeMessage`.
 struct SettledMessage: DecodedMessage {
     static let kind = PeerKind.settled
 
@@ -123,7 +126,8 @@ struct SettledMessage: DecodedMessage {
     }
 }
 
-/// Where the sender stands in some partitions; those without a fence are left out.
+/// The sender's purge horizons for a set of partitions. Partitions without a horizon may be
+/// omitted.
 struct MarkList: Equatable {
     var marks: [(partition: Partition, mark: FenceMark)] = []
 
@@ -173,7 +177,8 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Nil for a stable point above the fence.
+    /// Decodes a purge horizon. Returns nil if the input is truncated or the stable point is above
+    /// the horizon.
     mutating func readMark() -> FenceMark? {
         guard let fence = readUInt64(), let stable = readUInt64(), stable <= fence else {
             return nil

@@ -1,12 +1,13 @@
 package import GrepvineDistCore
 
-/// How far an owner has agreed with the others about what a partition holds (T2–T4).
+/// The tombstone GC state of one partition on one replica: its purge horizon and its stable point
+/// (T2–T4).
 package struct FenceMark: Hashable, Sendable {
-    /// What is stamped up to here is refused, unless it comes from another owner that refuses the
-    /// same.
+    /// The purge horizon. Writes with a timestamp at or below it are rejected, except for copies
+    /// from another replica that enforces the same horizon.
     package var fence: HybridClock
-    /// All owners that took part once held the same of what is stamped up to here; its tombstones
-    /// may be gone. Never above the fence.
+    /// The stable point. All replicas in a GC round held identical data up to this timestamp, so
+    /// tombstones up to it may have been purged. Never above `limit`.
     package var stable: HybridClock
 
     package init(fence: HybridClock, stable: HybridClock) {
@@ -18,39 +19,40 @@ package struct FenceMark: Hashable, Sendable {
         fence: HybridClock(rawValue: 0), stable: HybridClock(rawValue: 0))
 }
 
-/// The limit of a round names the round itself when some owner is left out of it (T5): its count,
-/// which is 0 in that of a round of all owners, is a number then.
+/// Encoding of the kind of a tombstone GC round in its limit timestamp. The logical counter is 0
+/// for a full round, in which all owners take part. For a partial round, which excludes an owner,
+/// it is non-zero and identifies the round (T5).
 extension HybridClock {
     package var isOfAllOwners: Bool { rawValue & 0xffff == 0 }
 
-    /// The limit of a round without some owner, in the same millisecond.
+    /// Returns the limit for a partial round, in the same millisecond as this timestamp.
     package func ofSomeOwners(round number: UInt64) -> HybridClock {
         HybridClock(rawValue: rawValue & ~0xffff | (1 + number % 0xffff))
     }
 }
 
-/// The fences of one node. They live as long as the records that they speak of: a node that loses
-/// its memory has neither.
+/// The purge horizons of all partitions on one node. They share the lifetime of the records: a node
+/// that loses its data also loses its horizons.
 package struct FenceTable: Sendable {
     private var marks = [FenceMark](repeating: .none, count: Partition.count)
-    /// Up to here this node has told, with its memory whole, what it holds: if all owners agree on
-    /// that, then it is among them.
+    /// Per partition, the highest limit up to which this node has reported its data to a full GC
+    /// round while in sync. Agreement up to that limit therefore includes this node.
     private var vouched = [HybridClock](
         repeating: HybridClock(rawValue: 0), count: Partition.count)
-    /// The latest round without some owner in which it told that. Whoever was left out of such a
-    /// round may have spoken for more in another one, so that only the round itself counts.
+    /// Per partition, the limit of the latest partial round that this node joined. Only that exact
+    /// round is valid, because an excluded owner may have reported a higher limit in another round.
     private var joined = [HybridClock](
         repeating: HybridClock(rawValue: 0), count: Partition.count)
 
-    /// No partition has a higher fence.
+    /// The highest horizon of any partition.
     private var highest = HybridClock(rawValue: 0)
 
-    /// Partitions about which something has changed, for a node that keeps all of it on a disk.
+    /// Partitions whose entry has changed since it was last persisted.
     package private(set) var changed: Set<Partition> = []
 
     package init() {}
 
-    /// All that the table knows of one partition.
+    /// The complete state of one partition, for persistence.
     package struct Entry: Hashable, Sendable {
         package let partition: Partition
         package let mark: FenceMark
@@ -73,7 +75,7 @@ package struct FenceTable: Sendable {
             partition, mark: marks[number], vouched: vouched[number], joined: joined[number])
     }
 
-    /// The entries of all partitions that have a fence.
+    /// The entries of all partitions that have a horizon.
     package var entries: [Entry] {
         Partition.all.filter { self[$0] != .none }.map { entry(of: $0) }
     }
@@ -88,7 +90,8 @@ package struct FenceTable: Sendable {
 
     package subscript(_ partition: Partition) -> FenceMark { marks[Int(partition.number)] }
 
-    /// Whether a stamp is at or behind the fence. A fresh one is judged without reading the table.
+    /// Whether a timestamp is at or below the partition's horizon. Recent timestamps need no table
+    /// lookup.
     package func stops(_ clock: HybridClock, in partition: Partition) -> Bool {
         clock <= highest && clock <= fence(of: partition)
     }
@@ -97,7 +100,8 @@ package struct FenceTable: Sendable {
         marks[Int(partition.number)].fence
     }
 
-    /// Refuses from now on what is stamped up to `limit`, which is always safe.
+    /// Raises the horizon, so that writes with timestamps up to `limit` are rejected. This is
+    /// always safe.
     package mutating func raise(_ partition: Partition, to limit: HybridClock) {
         let number = Int(partition.number)
         guard marks[number].fence < limit else { return }
@@ -106,7 +110,8 @@ package struct FenceTable: Sendable {
         changed.insert(partition)
     }
 
-    /// Raises the fence to `limit` before this node tells a round what it holds up to there.
+    /// Raises the horizon to `limit` and records that this node takes part in the GC round. Call it
+    /// before reporting the partition's data up to `limit`.
     package mutating func vouch(_ partition: Partition, upTo limit: HybridClock) {
         raise(partition, to: limit)
         changed.insert(partition)
@@ -118,8 +123,9 @@ package struct FenceTable: Sendable {
         }
     }
 
-    /// Records that the owners in a round hold the same up to `limit`. Returns false and changes
-    /// nothing if this node did not take part with the data it has now.
+    /// Advances the stable point after a GC round found that its replicas hold identical data up to
+    /// `limit`. Returns false and changes nothing if this node did not take part with its current
+    /// data.
     package mutating func settle(_ partition: Partition, upTo limit: HybridClock) -> Bool {
         let number = Int(partition.number)
         guard limit.isOfAllOwners ? vouched[number] >= limit : joined[number] == limit else {
@@ -131,22 +137,25 @@ package struct FenceTable: Sendable {
         return true
     }
 
-    /// This node holds nothing up to `limit` but what it takes from owners that know better.
+    /// Sets the horizon and the stable point to at least `limit` for a partition that has no local
+    /// data up to `limit`. Such data is then accepted only from replicas that are at least as far
+    /// ahead.
     package mutating func begin(_ partition: Partition, above limit: HybridClock) {
         let number = Int(partition.number)
         if limit > marks[number].stable {
-            // What it spoke for before it has forgotten.
+            // The node no longer has the data that it reported in earlier rounds.
             (vouched[number], joined[number]) = (HybridClock(rawValue: 0), HybridClock(rawValue: 0))
         }
         vouch(partition, upTo: limit)
         marks[number].stable = max(marks[number].stable, limit)
     }
 
-    /// Whether a copy may come in that another owner sent when it stood at `sender`.
+    /// Whether to accept a record with timestamp `clock` from a replica whose GC state was
+    /// `sender`.
     ///
-    /// What all owners agreed on comes only from an owner that took part in as much, for then no
-    /// tombstone that is gone here deleted it. Between stable point and fence two owners that stand
-    /// at the same fence reconcile what they held when they raised it.
+    /// A record at or below the stable point is accepted only if the sender's stable point is at
+    /// least as high, so that a purged tombstone cannot let a deleted value reappear. Between the
+    /// stable point and the horizon, the sender must have the same horizon or be stable up to it.
     package func admits(
         _ clock: HybridClock, of partition: Partition, from sender: FenceMark
     ) -> Bool {

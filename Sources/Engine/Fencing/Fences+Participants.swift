@@ -1,12 +1,12 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Who takes part in the rounds of a partition: all of its owners. When tombstones take the room of
-/// live data, those that have been away for long are left out, and take the others' word for what
-/// is old when they return (T5).
+/// Selects the participants of a tombstone GC round. Normally all owners take part. Under memory
+/// pressure, owners that have been unreachable for a while are excluded, and must copy the
+/// partition again when they return (T5).
 extension Fences {
-    /// The owners that must agree, when this node leads them now; nil when it does not, or when
-    /// some are away and must not be left out.
+    /// Returns the owners that must agree in a round. Returns nil if this node is not the first
+    /// reachable owner, or if an owner is unreachable and cannot be excluded.
     func participants(of partition: Partition, _ context: borrowing NodeContext) -> [NodeID]? {
         guard let topology = context.topology else { return nil }
         let owners = Array(topology.owners(of: partition))
@@ -19,16 +19,17 @@ extension Fences {
         return isAwayForLong && mayAgree(present.count, context) ? present : nil
     }
 
-    /// So many owners in sync hold all that was acknowledged at QUORUM: with so many a node that
-    /// lost its memory reconciles, too (R5).
+    /// Whether a round may run with only `count` owners. This requires memory pressure and RF − W +
+    /// 1 in-sync owners, which together hold every write acknowledged at QUORUM. Recovery uses the
+    /// same number (R5).
     func mayAgree(_ count: Int, _ context: borrowing NodeContext) -> Bool {
         let owners = context.topology?.ownersPerPartition ?? 0
         return crowding == .tooMuch
             && count > owners - Consistency.quorum.needed(of: owners)
     }
 
-    /// Notes who cannot be reached, and leaves out whoever has been away for as long as an
-    /// operation may take while tombstones take too much.
+    /// Tracks unreachable members. Under memory pressure, excludes any member that has been
+    /// unreachable for a full operation timeout.
     mutating func noteAbsences(_ context: inout NodeContext) {
         for member in context.topology?.members ?? [] {
             guard !context.isReachable(member.id) else {
@@ -43,17 +44,17 @@ extension Fences {
                 leftOut.insert(member.id).inserted
             else { continue }
             context.log(
-                .warning, "owner-left-out",
+                .warning, "replica-excluded",
                 [
                     "peer": .text(member.name),
                     "hint": .text(
-                        "deleted and expired keys take too much memory to wait for it; it copies"
-                            + " its data anew when it returns"),
+                        "tombstones use too much memory to wait for this peer; it will"
+                            + " copy its partitions again when it returns"),
                 ])
         }
     }
 
-    /// What tombstones take of this node's memory.
+    /// Rates the memory pressure that tombstones cause on this node.
     func tombstoneCrowding(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
         -> TombstoneCrowding
     {

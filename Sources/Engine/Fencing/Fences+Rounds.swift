@@ -2,11 +2,13 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Rounds of the stability fence: every owner of a partition refuses what is old, all reconcile
-/// what they held when they began to, and what they agree is deleted may go (T2–T4).
+/// Tombstone GC rounds. Each owner of a partition raises its purge horizon and rejects older
+/// writes. The owners then reconcile their records below the horizon, and purge the tombstones once
+/// their digests match (T2–T4).
 extension Fences {
-    /// Starts the next rounds, as many as may run. Those that nobody else has to answer are over at
-    /// once; so that clients do not wait for all of them, the rest goes on with the next sweep.
+    /// Starts queued rounds, up to `maxRounds` at a time. Rounds without other participants
+    /// complete synchronously, so each call scans a bounded number of keys and leaves the rest to
+    /// the next sweep, to avoid stalling clients.
     mutating func startRounds(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         var walked = 0
         while rounds.count < Self.mostRounds, walked < context.configuration.repair.purgeWalk,
@@ -32,7 +34,7 @@ extension Fences {
         prepare(partition, &context, &replica)
     }
 
-    /// Asks the others that take part to raise their fences and to tell what they hold.
+    /// Asks the other participants to raise their horizons and reply with their digests.
     private mutating func prepare(
         _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -55,7 +57,7 @@ extension Fences {
         considerRound(partition, &context, &replica)
     }
 
-    /// The first owner prepares a round. The fence is raised first, then the digest is taken.
+    /// Joins a round as a participant. The horizon is raised before the digest is computed.
     mutating func onPrepare(
         _ message: PrepareMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -88,7 +90,8 @@ extension Fences {
             considerRound(partition, &context, &replica)
         } else {
             abandon(partition, &context)
-            // It recovers, and will take over what the others agree on as it copies from them.
+            // The peer is recovering. It will adopt the round's result when it copies the
+            // partition.
             let rest = round.participants.filter { $0 != peer }
             if mayAgree(rest.count, context) {
                 startRound(of: partition, with: rest, &context, &replica)
@@ -97,14 +100,15 @@ extension Fences {
         startRounds(&context, &replica)
     }
 
-    /// Ends a round that all have answered. It begins no other one: whoever does that goes on to
-    /// the next by itself, and a thousand rounds that end at once are a loop.
+    /// Completes the round once all participants have replied, or schedules a retry if their
+    /// digests differ. The caller starts the next round, so that many synchronous rounds run in a
+    /// loop instead of recursing.
     private mutating func considerRound(
         _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var round = rounds[partition], round.waiting.isEmpty else { return }
         if round.differs {
-            // Their exchanges run now; then all are asked once more.
+            // Give anti-entropy time to reconcile the owners, then propose again.
             round.isAsking = false
             round.deadline = context.now.instant + context.configuration.repair.settling * 3
             rounds[partition] = round
@@ -120,7 +124,8 @@ extension Fences {
         replica.settle(partition, upTo: round.limit, &context)
     }
 
-    /// The time of a question, or of a pause, is over.
+    /// Abandons rounds whose replies are overdue, and retries rounds whose wait for anti-entropy
+    /// has ended.
     mutating func sweepRounds(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard underWay > 0 else { return }
         let due = rounds.filter { $0.value.deadline <= context.now.instant }.keys
@@ -137,16 +142,17 @@ extension Fences {
         startRounds(&context, &replica)
     }
 
-    /// Fences stay where they are, which does no harm. The next round raises them further.
+    /// Abandons a round. Horizons that were already raised stay raised, which is safe; the next
+    /// round raises them further.
     private mutating func abandon(_ partition: Partition, _ context: inout NodeContext) {
         guard rounds.removeValue(forKey: partition) != nil else { return }
         context.metrics.fences.abandoned += 1
     }
 }
 
-/// What owners tell one another of their fences whenever records move between them.
+/// Fault injection for the simulator.
 extension Fences {
-    /// A fault on purpose: by age alone.
+    /// Planted bug: purges tombstones by age, without agreement among the owners.
     mutating func purgeByAge(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         let limit = HybridClock(context.now.wall + .seconds(-1))
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {

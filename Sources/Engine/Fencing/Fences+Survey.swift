@@ -3,12 +3,12 @@ import GrepvineGossip
 import GrepvineStorage
 import GrepvineTransport
 
-/// How far back writes may still be under way: all coordinators that are alive are asked before
-/// fences are raised (T1), and only when there is something to purge.
+/// Polls all live members for their watermarks, so that purge horizons stay below every write in
+/// flight (T1). A poll is sent only if there is something to purge.
 extension Fences {
-    /// Looks for partitions that this node leads and that hold something to purge: from time to
-    /// time, and as often as it takes when tombstones take too much memory.
-    /// True when it is time for `survey`.
+    /// Returns true if it is time to call `startPoll`: once per purge interval, and more often
+    /// under memory pressure. Also updates the pressure and the excluded members, and expires an
+    /// unanswered poll.
     mutating func isSurveyDue(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
         -> Bool
     {
@@ -27,9 +27,10 @@ extension Fences {
         return true
     }
 
-    /// A fence that keeps its distance from the oldest write that may be under way, and from the
-    /// present: stamps may be ahead of the time, and a value has expired only by time. A write that
-    /// comes behind it all the same is stamped anew, so that the distance is a courtesy.
+    /// Returns the horizon to propose: a margin below both the watermark and the current time. The
+    /// time matters because timestamps can run ahead of the clock, while values expire only by the
+    /// clock. The margin merely avoids retries, since a write below the horizon is retried with a
+    /// new version.
     private func limit(_ watermark: HybridClock, _ context: borrowing NodeContext) -> HybridClock {
         let repair = context.configuration.repair
         let margin =
@@ -38,7 +39,8 @@ extension Fences {
         return HybridClock(min(watermark.wall, context.now.wall) + (.zero - margin))
     }
 
-    /// Partitions whose rounds this node leads, with a tombstone that a fence there would free.
+    /// Returns the partitions whose rounds this node coordinates and that have a tombstone to purge
+    /// at or below `limit`.
     private func ledPartitions(
         below limit: HybridClock, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -52,10 +54,10 @@ extension Fences {
         }
     }
 
-    /// Members that may have stamped something. Dead ones do not hold up a round, and neither do
-    /// those that are left out: what they send later is stopped by the fence.
+    /// Sends a watermark request to every member that may have writes in flight. Dead and excluded
+    /// members are skipped; the horizon rejects any old write that they send later.
     ///
-    /// - Parameter watermark: below it no write of this node is under way.
+    /// - Parameter watermark: this node's own watermark, below which it has no write in flight.
     mutating func survey(
         from watermark: HybridClock, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

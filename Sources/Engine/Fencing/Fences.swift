@@ -1,28 +1,32 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The rounds that this node leads: it is the first owner of their partitions (T1–T4).
+/// Coordinates tombstone garbage collection for the partitions of which this node is the first
+/// reachable owner. Tombstones are purged only below a horizon that the owners have agreed on
+/// (T1–T4, decision 0015).
 struct Fences {
-    /// One partition on its way to a new stable point.
+    /// One attempt to advance a partition's stable point to `limit`.
     struct Round {
         let limit: HybridClock
-        /// The owners that must agree, this node among them.
+        /// The owners that must agree, including this node.
         let participants: [NodeID]
-        /// The number of the question that is out.
+        /// The request ID of the outstanding proposal.
         var request: UInt64 = 0
-        /// What this node held when it asked. All must have held just that when they raised their
-        /// fences: comparing with what it holds later would compare each owner with something else.
+        /// This node's digest at the time of the proposal. Every ack is compared with this
+        /// snapshot: the live digest keeps changing, so matching it would not show that the
+        /// participants match each other.
         var digest = PartitionDigest.empty
-        /// Owners that have not answered it, and whether one of them holds something else.
+        /// The participants that have not replied yet, and whether any reply had a different
+        /// digest.
         var waiting: Set<NodeID> = []
         var differs = false
         var triesLeft = 6
-        /// When to ask again, or to give up.
+        /// When to retry or abandon the round.
         var deadline: Instant
         var isAsking = true
     }
 
-    /// Asking all coordinators for their watermarks.
+    /// An outstanding request to all live members for their watermarks.
     struct Survey {
         let request: UInt64
         var waiting: Set<NodeID>
@@ -32,24 +36,24 @@ struct Fences {
 
     var rounds: [Partition: Round] = [:]
     var survey: Survey?
-    /// Partitions that wait for a round with this limit, the next one last.
+    /// Partitions waiting for a round with `limit`. The last element goes next.
     var queue: [Partition] = []
     var limit = HybridClock(rawValue: 0)
-    /// When to look again for tombstones; when, if they take too much memory.
+    /// The time of the next regular poll, and of the next poll under memory pressure.
     var nextSurvey: Instant
     var nextEarlySurvey: Instant
-    /// How much they took when it looked last.
+    /// The memory pressure from tombstones at the last check.
     var crowding = TombstoneCrowding.none
-    /// Since when members could not be reached.
+    /// The time at which each unreachable member was first seen to be unreachable.
     var away: [NodeID: Instant] = [:]
-    /// Unreachable members that rounds have gone on without.
+    /// Unreachable members that rounds no longer wait for.
     var leftOut: Set<NodeID> = []
 
-    /// Rounds at a time.
+    /// Maximum number of concurrent rounds.
     static let mostRounds = 8
 
     init(now: Instant) { (nextSurvey, nextEarlySurvey) = (now, now) }
 
-    /// Rounds that are not over.
+    /// Number of running and queued rounds.
     var underWay: Int { rounds.count + queue.count }
 }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// `flush`: forget all that is stamped up to here; 0 only asks for an answer, whose frame carries
-/// the sender's clock.
+/// Instructs a member to drop all records with timestamps up to `limit`, for FLUSHALL. A limit of 0
+/// only requests a reply, whose frame header carries the member's clock.
 struct FlushMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.flush
 
@@ -22,7 +22,7 @@ struct FlushMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `flushReply`: the sender has done what `flush` asked for.
+/// Acknowledges a `FlushMessage` once the sender has carried it out.
 struct FlushReplyMessage: EmptyMessage {
     static let kind = PeerKind.flushReply
 

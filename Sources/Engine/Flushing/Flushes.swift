@@ -2,20 +2,22 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// FLUSHALL under way: all members forget what is stamped up to one point.
+/// A FLUSHALL in progress. Phase one collects the members' clocks; phase two instructs them to drop
+/// all records up to a later timestamp.
 struct Flush {
     let request: RequestID
-    /// Members that have not answered, and those that have.
+    /// The members that have not replied in this phase, and the members that have.
     var waiting: Set<NodeID>
     var done: Set<NodeID> = []
-    /// Nil while the members are only asked for their clocks, which no finished write is ahead of.
+    /// The timestamp to flush up to. Nil during phase one, which collects the members' clocks as an
+    /// upper bound for all completed writes.
     var limit: HybridClock?
     var deadline: Instant
 }
 
-/// Emptying the cluster takes one mark and no tombstones. The mark is a stable fence (T4): all
-/// owners agree that nothing is there up to it. Owners that miss it learn of it like of any fence,
-/// and forget what they hold (T5).
+/// Coordinates FLUSHALL without writing tombstones (decision 0035). A flush sets a stable purge
+/// horizon below which all owners agree that no records exist (T4). An owner that misses the flush
+/// learns the horizon from its peers later and then drops its records (T5).
 struct Flushes {
     private var table: [UInt64: Flush] = [:]
 
@@ -34,7 +36,7 @@ struct Flushes {
         guard covers(others.union([context.id]), context) else {
             table[number] = nil
             let text =
-                "some keys have no majority of their owners within reach; nothing was deleted"
+                "a majority of replicas is unreachable for some keys; nothing was deleted"
             return context.reply(.failure(Failure(.unavailable, text)), to: request)
         }
         let message = FlushMessage(HybridClock(rawValue: 0))
@@ -44,7 +46,7 @@ struct Flushes {
         considerFlush(number, &context, &replica)
     }
 
-    /// Whether these members are a majority of the owners of every partition.
+    /// Whether `members` includes a majority of the owners of every partition.
     private func covers(_ members: Set<NodeID>, _ context: borrowing NodeContext) -> Bool {
         guard let topology = context.topology else { return false }
         return Partition.all.allSatisfy { partition in
@@ -63,7 +65,7 @@ struct Flushes {
             context.log(.warning, "flushed", ["members": .count(flush.done.count)])
             return context.reply(.operated(.ok, .zero), to: flush.request)
         }
-        // Above every stamp of the latest millisecond, and named by this flush alone.
+        // The limit is above every timestamp of the latest millisecond and unique to this flush.
         let latest =
             max(context.clock.latest, HybridClock(context.now.wall)).wall + .milliseconds(1)
         let limit = HybridClock(latest).ofSomeOwners(round: number)
@@ -78,7 +80,8 @@ struct Flushes {
         forgetAll(upTo: limit, number, for: context.id, &context, &replica)
     }
 
-    /// Tells `peer`, which may be this node, once it would also be so after a restart.
+    /// Flushes the local replica, and acknowledges to `peer` (possibly this node) once the flush
+    /// would survive a restart.
     private mutating func forgetAll(
         upTo limit: HybridClock, _ number: UInt64, for peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -101,12 +104,12 @@ struct Flushes {
         considerFlush(number, &context, &replica)
     }
 
-    /// A member empties the cluster, or asks whether this node is there.
+    /// Handles either phase of a flush that another member coordinates.
     mutating func onFlush(
         _ message: FlushMessage, _ number: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        // One whose clock is wrong empties nothing (V3).
+        // Ignore a flush from a member whose clock is too far ahead (V3).
         guard context.clock.observe(message.limit, at: context.now.wall) else { return }
         if message.limit.rawValue > 0 {
             forgetAll(upTo: message.limit, number, for: peer, &context, &replica)
@@ -124,8 +127,9 @@ struct Flushes {
         considerFlush(number, &context, &replica)
     }
 
-    /// Who has not answered by now may be away. With a majority of each key's owners it is done:
-    /// the others learn of it.
+    /// Stops waiting for members that have not replied, since they may be down. A phase succeeds if
+    /// a majority of every partition's owners has replied; the others learn of the flush later.
+    /// Otherwise the flush fails at its deadline.
     mutating func due(_ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
     {
         guard let flush = table[number] else { return }
@@ -147,7 +151,8 @@ struct Flushes {
         context.reply(.failure(failure), to: flush.request)
     }
 
-    /// The connection to a member broke: the others may be enough.
+    /// Stops waiting for a disconnected member. The flush continues if the remaining members form a
+    /// majority for every partition, and fails otherwise.
     mutating func fail(at peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica)
     {
         for number in table.keys.sorted() where table[number]?.waiting.contains(peer) == true {

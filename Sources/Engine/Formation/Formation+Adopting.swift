@@ -3,15 +3,15 @@ import GrepvineGossip
 import GrepvineStorage
 import GrepvineTransport
 
-/// Learning of newer topologies, and taking them over (P4).
+/// Discovery and adoption of newer topologies (P4).
 extension Formation {
-    /// Whether a topology is a newer one of this node's cluster, with this node in it.
+    /// Whether `new` is a newer topology of this node's cluster that includes this node.
     mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
         if let current = context.topology {
             guard new.clusterID == current.clusterID else {
                 context.log(
                     .error, "foreign-cluster",
-                    ["mine": .text("\(current.clusterID)"), "theirs": .text("\(new.clusterID)")])
+                    ["localID": .text("\(current.clusterID)"), "remoteID": .text("\(new.clusterID)")])
                 return false
             }
             guard new.epoch > current.epoch else { return false }
@@ -45,13 +45,13 @@ extension Formation {
         }
         context.updatePeers()
         if !context.isSoleOwner, !replica.store.remembersPast {
-            // An earlier life may have taken stamps that were ahead of its time (V3). There was
-            // none when this one has formed the cluster.
+            // A previous boot may have accepted timestamps that were ahead of the current time
+            // (V3). No previous boot exists if this boot formed the cluster.
             let isFirst = new.epoch == 1 && new.member(context.id)?.bootEpoch == context.bootEpoch
             if isFirst {
                 replica.remember(after: HybridClock(rawValue: 0))
             } else if replica.partitions.hasTopology {
-                // Alone until now, it has seen every write itself.
+                // This node was the only member until now, so it has seen every write.
                 replica.remember(after: context.clock.latest)
             } else {
                 replica.rememberFromNow(context)
@@ -59,15 +59,16 @@ extension Formation {
         }
     }
 
-    /// A member of the topology before this node has heard of it: looked for at its last address,
-    /// so that halves of a cluster that started apart find each other (S3).
+    /// A membership update that marks a member as dead until gossip hears from it. Dead members are
+    /// still probed at their last address, so halves of a cluster that started apart find each
+    /// other (S3).
     static func unheard(_ member: Member) -> Claim {
         Claim(
             id: member.id, name: member.name, address: member.address,
             standing: Standing(bootEpoch: 0, incarnation: 0, liveness: .dead))
     }
 
-    /// Asks a member that gossips a newer topology for it.
+    /// Requests the topology from each live member that gossips a newer one.
     mutating func followTopology(_ context: inout NodeContext) {
         for member in context.gossip.members
         where member.id != context.id && member.liveness == .alive {
@@ -90,10 +91,10 @@ extension Formation {
         _ = context.send(TopologyPullMessage(), context.nextID(), to: peer)
     }
 
-    /// The peer has answered or is gone: it may be asked for its topology again at once.
+    /// Allows an immediate new topology request to the peer, after it has replied or disconnected.
     mutating func stopWaiting(for peer: NodeID) { asked[peer] = nil }
 
-    /// A member gossips that it has adopted a topology.
+    /// Pulls the topology from a member that announces a newer epoch.
     mutating func onTopologyNews(
         _ news: TopologyNews, from peer: NodeID, _ context: inout NodeContext
     ) {
@@ -103,7 +104,7 @@ extension Formation {
         pullTopology(from: peer, &context)
     }
 
-    /// What others must know of this node, for gossip to carry.
+    /// Refreshes the metadata that this node gossips about itself.
     func updateMetadata(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         var metadata = context.gossip.metadata
         metadata.respPort = context.configuration.respPort

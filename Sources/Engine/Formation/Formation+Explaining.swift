@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// What a node without a topology tells people: at `/readyz`, to clients, and in its log.
+/// Status messages of a node without a topology, for `/readyz`, client errors and the log.
 extension Formation {
-    /// What the node waits for and, where somebody can help, how.
+    /// Describes what the node is waiting for and what the operator can do about it.
     func waiting(_ context: borrowing NodeContext) -> String {
         if let cluster = foreign { return outsiderText(cluster, context) }
         let silent = findings.map { "; \($0.seed): \($0.text)" }.joined()
@@ -23,23 +23,23 @@ extension Formation {
                 return "about to replace the dead member \(place)"
             }
             return
-                "this node, \(configuration.name) at \(configuration.address), is to take the"
-                + " place of the member \(place), which is there; it does so when that one is gone,"
-                + " and a node beside it needs a name of its own"
+                "node \(configuration.name) at \(configuration.address) is waiting to"
+                    + " replace member \(place), which is still alive; stop that member, or"
+                    + " give this node a different name"
         }
         let away = cluster.members.filter { context.gossip.member($0.id)?.liveness != .alive }
             .map { context.gossip.member($0.id)?.name ?? $0.name }
         let outside =
             "cluster \(cluster.cluster) was formed without a node called \(configuration.name)"
         guard !away.isEmpty else {
-            return "\(outside), all its members are there, and it takes no new ones yet"
+            return "\(outside); all members are alive, and adding a member is not supported yet"
         }
-        return "\(outside); if this one replaces a lost member, start it with --replace NAME"
-            + " (away: \(away.shortList))"
+        return "\(outside); to replace a lost member, start this node with --replace NAME"
+            + " (down: \(away.shortList))"
     }
 
-    /// A line when somebody has to do something, and again every half minute. Seeds that say
-    /// nothing are looked into first. To wait is ordinary for the first seconds.
+    /// Logs the status every 30 seconds, after diagnosing any unresponsive seeds. The first warning
+    /// comes after 10 seconds, or immediately if the cluster was formed without this node.
     mutating func sayWaiting(_ context: inout NodeContext) {
         let isOutside = foreign != nil
         if said?.isOutside != isOutside {
@@ -53,13 +53,13 @@ extension Formation {
         onInquired([], &context)
     }
 
-    /// Why the silent seeds say nothing.
+    /// Logs the status together with the diagnoses of unresponsive seeds.
     mutating func onInquired(_ findings: [SeedFinding], _ context: inout NodeContext) {
         guard context.topology == nil else { return }
         self.findings = []
         let name =
             foreign != nil
-            ? "not-a-member" : context.gossip.isIsolated ? "no-seed-answers" : "no-cluster-yet"
+            ? "not-a-member" : context.gossip.isIsolated ? "seeds-unreachable" : "no-cluster-yet"
         var event = LogEvent(.warning, name, ["hint": .text(waiting(context))])
         event.fields += findings.map {
             LogEvent.Field(name: "\($0.seed)", value: .text($0.text))
@@ -70,6 +70,6 @@ extension Formation {
 }
 
 extension [String] {
-    /// The first eight names with commas between them, for a message to people.
+    /// The first eight names, comma-separated, for use in messages.
     var shortList: String { prefix(8).joined(separator: ", ") + (count > 8 ? ", …" : "") }
 }

@@ -1,26 +1,29 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// A node that comes to a cluster which was formed without it. It takes the place of a dead member:
-/// of the one that its operator names, or else of the one that had its name (S1).
+/// Member replacement. A node that finds a cluster formed without it replaces a dead member: the
+/// one named by `--replace`, or else the one with the same name (S1).
 ///
-/// The place is the member's id. Under it the node begins a later life with an empty memory, so the
-/// other owners fill it before it votes (R5), and whatever an earlier life still says is refused.
+/// The node takes over the member's ID with a higher boot epoch and an empty store. It recovers
+/// from the other owners before it counts towards a quorum (R5), and messages from the previous
+/// boot are rejected.
 extension Formation {
-    /// Looks at the members of a cluster that this node does not belong to.
+    /// Records the topology of a cluster that this node is not a member of.
     mutating func meet(_ cluster: Topology, _ context: inout NodeContext) {
         guard context.topology == nil else { return }
         foreign = cluster
-        // Those of whom nobody has heard lately are looked for, or one might be taken for dead.
+        // Probe the members that gossip has not heard from, so that a live one is not mistaken for
+        // dead.
         context.gossip.remember(cluster.members.map(Self.unheard), now: context.now.instant)
     }
 
-    /// The member whose place this node is to have, dead or alive.
+    /// The member that this node would replace, whether it is dead or alive.
     func namesake(_ context: borrowing NodeContext) -> Member? {
         guard let members = foreign?.members else { return nil }
         for name in [context.configuration.replaces, context.configuration.name].compactMap(\.self)
         {
-            // Who replaced another one before has a name of its own since.
+            // Prefer the gossiped name: a member that was replaced before may have a different name
+            // than the topology records.
             let found =
                 members.first { context.gossip.member($0.id)?.name == name }
                 ?? members.first { $0.name == name }
@@ -29,21 +32,21 @@ extension Formation {
         return nil
     }
 
-    /// The member whose place is free.
+    /// The replacement target, once it has been dead or departed for two probe intervals.
     private func predecessor(_ context: borrowing NodeContext) -> Member? {
         let now = context.now.instant
         guard let member = namesake(context), let seen = context.gossip.member(member.id) else {
             return nil
         }
-        // Where this node listens nobody else does.
+        // A member at this node's own address cannot still be running.
         guard seen.address != context.configuration.address else { return member }
         let isGone = seen.liveness == .dead || seen.liveness == .left
         return isGone && seen.since + context.configuration.gossip.probeInterval * 2 <= now
             ? member : nil
     }
 
-    /// The state with which this node is to begin anew in a dead member's place; nil while no
-    /// place is free.
+    /// The state with which this node must restart to replace a dead member; nil if no member can
+    /// be replaced yet.
     func considerSucceeding(_ context: inout NodeContext) -> PersistentState? {
         guard let member = predecessor(context) else { return nil }
         let known = max(member.bootEpoch, context.gossip.member(member.id)?.bootEpoch ?? 0)

@@ -1,36 +1,37 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// How a cluster begins, and how a node finds its own cluster again (P5).
+/// Forms a new cluster, or finds and joins an existing one (P5).
 ///
-/// What comes to a new topology returns it. `Node.adopt` takes it to all parts that it concerns.
+/// Methods that produce a topology return it; `Node.adopt` applies it to the affected components.
 struct Formation {
-    /// For ids of new clusters, and the seed of a later life of this node.
+    /// Generates new cluster IDs, and the seed with which the node restarts as a replacement.
     var generator: SeededGenerator
-    /// Hash of the ids of all nodes without a topology that this node sees, once they are enough;
-    /// 0 before. Nodes that gossip the same view see one another.
+    /// Hash of the IDs of all visible nodes without a topology; 0 until the expected number is
+    /// visible. Nodes that gossip the same hash see one another.
     var view: UInt64 = 0
-    /// Peers that were asked for their topology, and when.
+    /// When the topology was last requested from each peer.
     var asked: [NodeID: Instant] = [:]
-    /// A cluster that was formed without this node, and which does not count on it.
+    /// The topology of a cluster that was formed without this node.
     var foreign: Topology?
-    /// Since when there are enough nodes for a cluster.
+    /// When enough nodes to form a cluster became visible.
     var enoughSince: Instant?
-    /// Why seeds say nothing, as far as it was found out.
+    /// The latest diagnoses of unresponsive seeds.
     var findings: [SeedFinding] = []
-    /// When the log says again what this node waits for.
+    /// Whether the last status was that of a non-member, and when to log the status again.
     var said: (isOutside: Bool, again: Instant)?
 
-    /// How long enough nodes wait for silent seeds before they form a cluster without them.
+    /// How long the expected nodes wait for unresponsive seeds before they form a cluster without
+    /// them.
     private static let patienceWithSeeds = Duration.seconds(5)
 
-    /// A node without seeds is a cluster of one.
+    /// Forms a single-node cluster if no seeds are configured.
     mutating func formAlone(_ context: inout NodeContext) -> Topology? {
         context.configuration.seeds.isEmpty ? form([context.ownMember], &context) : nil
     }
 
-    /// Forms the cluster when enough nodes see one another and this one has the lowest id. A node
-    /// that sees a cluster joins it instead.
+    /// Forms the cluster if the expected number of nodes see one another and this node has the
+    /// lowest ID. Does nothing if a visible node already belongs to a cluster.
     mutating func considerForming(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
         -> Topology?
     {
@@ -50,8 +51,8 @@ struct Formation {
         return form(members.sorted { $0.id < $1.id }, &context)
     }
 
-    /// Who is expected but not needed gets some seconds to come, too: later it would be too late
-    /// for most.
+    /// Whether to keep waiting for unresponsive seeds. They get a grace period because most nodes
+    /// cannot join once the cluster is formed.
     private func waitsForSeeds(_ context: borrowing NodeContext) -> Bool {
         guard let since = enoughSince, context.now.instant < since + Self.patienceWithSeeds else {
             return false
@@ -59,10 +60,12 @@ struct Formation {
         return !context.gossip.silentSeeds.isEmpty
     }
 
-    /// A cluster of an even number of members, fewer than a key is to have owners, takes one more:
-    /// every key gets another owner, none loses one, and as many as before make a quorum. So
-    /// quorums of both topologies share an owner, and nobody has to wait for anybody. The first
-    /// member decides, while all are there: otherwise the newcomer may be the successor of one.
+    /// Admits one more node if the member count is even and below the replication factor. Every key
+    /// gains an owner, none loses one and the quorum size is unchanged, so old and new quorums
+    /// intersect and no transition phase is needed.
+    ///
+    /// Only the first member decides, and only while all members are up, because the new node might
+    /// otherwise be a replacement for one of them.
     func considerAdmitting(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
         -> Topology?
     {
@@ -80,7 +83,8 @@ struct Formation {
         }
         guard let newcomer else { return nil }
         var member = Member(newcomer)
-        // None of its lives has held anything: it is filled first (R5).
+        // Boot epoch 0 matches no boot of the new member, so it recovers before it counts towards a
+        // quorum (R5).
         member.bootEpoch = 0
         context.log(
             .info, "member-admitted",
@@ -88,7 +92,7 @@ struct Formation {
         return topology.changing(members: topology.members + [member])
     }
 
-    /// Never 0.
+    /// Hashes sorted node IDs to a non-zero value.
     private static func view(of ids: [NodeID]) -> UInt64 {
         ids.reduce(0x51) { Mix.fold($0 ^ $1.high, $1.low ^ 0xe703_7ed1_a0b4_28db) } | 1
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `topologyPull`: send me your topology.
+/// Requests the receiver's topology.
 struct TopologyPullMessage: EmptyMessage {
     static let kind = PeerKind.topologyPull
 
@@ -10,7 +10,7 @@ struct TopologyPullMessage: EmptyMessage {
     }
 }
 
-/// `topology`: the sender's topology.
+/// Carries the sender's topology.
 struct TopologyMessage: DecodedMessage {
     static let kind = PeerKind.topology
 
@@ -31,7 +31,7 @@ struct TopologyMessage: DecodedMessage {
     }
 }
 
-/// The topology that a node has just taken over.
+/// Gossip broadcast that identifies a newly adopted topology.
 struct TopologyNews: Hashable {
     var clusterID: NodeID
     var epoch: UInt64

@@ -1,18 +1,18 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Where the next page of a grep begins, as an opaque text (G1). It carries a keyed hash under a
-/// key that every node of the cluster can derive, so any of them can go on, and whoever changes it
-/// or brings it from elsewhere hears so instead of getting a page of something else.
+/// Opaque pagination token for a grep (G1). It is authenticated with a key derived from the cluster
+/// ID, so any node can resume from it, and a modified or foreign cursor is rejected.
 package struct GrepCursor: Equatable {
     var position: GrepPosition
-    /// The age filter of the first page: asked again, "at most an hour old" would mean another
-    /// time.
+    /// The first page's age filter as an absolute time. A relative age such as "one hour" would
+    /// shift between pages.
     var notBefore: WallTime?
 
     private static let format: UInt8 = 1
     private static let tagSize = 16
-    /// In characters: the longest key with everything around it.
+    /// Maximum length of the encoded cursor in characters: the longest key plus the other fields,
+    /// in Base64.
     package static let longest = (Key.longest + 64) * 4 / 3 + 3
 
     func sealed(for query: GrepQuery, cluster: NodeID) -> String {
@@ -27,7 +27,7 @@ package struct GrepCursor: Equatable {
         return Base64URL.encoded(body.bytes)
     }
 
-    /// What a client brought back; it must be this cluster's and of the same query.
+    /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
     init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(Failure) {
         guard text.utf8.count <= Self.longest, let bytes = Base64URL.decoded(text),
             bytes.count > Self.tagSize,
@@ -52,8 +52,8 @@ package struct GrepCursor: Equatable {
         self.notBefore = notBefore
     }
 
-    /// A hash that all pages of a query share. It leaves out the page size and what the cursor
-    /// carries anyway, so those may differ.
+    /// A hash of the query that is the same for all its pages. It omits the limits and the fields
+    /// that the cursor carries, which may change between pages.
     private static func mark(of query: GrepQuery, _ cluster: NodeID) -> UInt64 {
         var query = query
         (query.limit, query.cursor) = (nil, nil)
@@ -81,9 +81,9 @@ package struct GrepCursor: Equatable {
     }
 
     static let forged = Failure(
-        .badCursor, "the cursor is damaged, or it was made by another cluster; begin anew")
+        .badCursor, "cursor is corrupt or was issued by another cluster; restart the query without it")
     static let otherQuery = Failure(
         .badCursor,
-        "the cursor belongs to another query: between pages only its limit, budgets and timeout may"
-            + " change")
+        "cursor belongs to another query; only the limit, byte budgets and timeout may"
+            + " change between pages")
 }

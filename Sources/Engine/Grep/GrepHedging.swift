@@ -1,11 +1,11 @@
 import GrepvineDistCore
 
-/// When an owner that lets a search wait gets competition (G2): which ones did lately, and how much
-/// may be searched twice.
+/// State for hedging grep searches: the recently slow owners and the budget for duplicate searches
+/// (G2).
 struct GrepHedging {
-    /// Earned by each part of a grep that is given out.
+    /// Limits the rate of hedged searches; each search that is opened adds credit.
     var budget = HedgeBudget()
-    /// Owners that were slow, and until when they are asked last.
+    /// For each recently slow owner, the time until which it is chosen last.
     private var slow: [NodeID: Instant] = [:]
 
     private static let memory = Duration.seconds(10)

@@ -2,16 +2,17 @@ import GrepvineDistCore
 import GrepvineScan
 import GrepvineTransport
 
-/// `grepOpen`: search these partitions of your own. The first batch is the answer.
+/// Starts a search of the given partitions on a replica, which replies with the first batch.
 struct GrepOpenMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.grepOpen
 
     var partitions: PartitionSet
     var after: Key?
-    /// What earlier pages of the query returned.
+    /// The position at which the previous page of the query ended.
     var position: GrepPosition?
     var query: GrepQuery
-    /// Also those of which the owner may have missed writes, because nobody knows more.
+    /// Whether the replica should also search partitions in which it may have missed writes. Set
+    /// when no up-to-date replica is available.
     var takesGaps = false
 
     func encoded() -> [UInt8] {
@@ -76,18 +77,18 @@ extension GrepPosition {
     }
 }
 
-/// `grepBatch`: hits of one owner in key order, and what it could not search.
+/// A batch of one replica's hits in key order, with the partitions that it did not search.
 struct GrepBatchMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.grepBatch
 
-    /// From 0.
+    /// Sequence number of the batch, starting at 0.
     var number: UInt64
     var state: SearchState
     var refusals: GrepRefusals
-    /// Told with the last batch.
+    /// Search statistics; sent with the last batch.
     var work: SearchWork
     var hits: [DocumentHit]
-    /// The last document has more lines than a frame takes: the others are missing.
+    /// Whether lines of the last document were dropped to fit the batch into a frame.
     var isCut = false
 
     init(
@@ -144,7 +145,7 @@ extension SearchWork {
     }
 }
 
-/// `grepNext`: send the batch with this number.
+/// Requests the batch with the given sequence number.
 struct GrepNextMessage: DecodedMessage {
     static let kind = PeerKind.grepNext
 
@@ -168,7 +169,7 @@ struct GrepNextMessage: DecodedMessage {
     }
 }
 
-/// `grepCancel`: end the search.
+/// Cancels a search on a replica.
 struct GrepCancelMessage: EmptyMessage {
     static let kind = PeerKind.grepCancel
 

@@ -1,10 +1,10 @@
 import GrepvineDistCore
 import GrepvineScan
 
-/// Greps that this node coordinated, searches of its own replicas, and their indexes.
+/// Counters for greps coordinated by this node, its local searches and its grep indexes.
 package struct GrepMetrics: Sendable {
     package var greps: UInt64 = 0
-    /// Answers that lack something, by reason.
+    /// Number of incomplete results, indexed by reason.
     package var incomplete = [UInt64](repeating: 0, count: GrepSummary.Reason.allCases.count)
     package var replans: UInt64 = 0
     package var repliesCut: UInt64 = 0
@@ -68,7 +68,7 @@ extension MetricsReport {
                 + "replica) because its 5% hedging budget was used up.",
             metrics.hedgesDenied)
         report.counter(
-            "grep_replies_cut_total",
+            "grep_replies_truncated_total",
             "Grep replies to Redis clients that this node truncated at the reply size limit. The "
                 + "client gets a cursor for the rest.",
             metrics.repliesCut)
@@ -92,7 +92,7 @@ extension MetricsReport {
                 + "identical concurrent search.",
             metrics.searchesShared)
         report.counter(
-            "searches_refused_total",
+            "searches_rejected_total",
             "Local searches (this node's part of a grep query) rejected because "
                 + "--grep-max-concurrent was reached.",
             metrics.searchesRefused)

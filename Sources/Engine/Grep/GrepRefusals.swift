@@ -1,18 +1,19 @@
 import GrepvineDistCore
 
-/// The partitions that an owner was asked for and does not search, and why.
+/// The requested partitions that a replica declined to search, grouped by reason.
 struct GrepRefusals: Equatable {
-    /// Partitions that the node does not own at its epoch, or is still recovering.
+    /// Partitions that the node does not own in its topology, or is still recovering.
     var foreign = PartitionSet()
-    /// Partitions where the owner lacks versions the query names (G4), or may have missed writes.
+    /// Partitions in which the replica lacks a version that the query requires (G4), or may have
+    /// missed writes.
     var behind = PartitionSet()
-    /// The named keys among those of which it holds nothing at all: when no owner does, the key is
-    /// gone.
+    /// Keys with a required version for which the replica has no record at all. If no owner has a
+    /// record, the key counts as deleted.
     var lacking: [Key] = []
 
     var isEmpty: Bool { foreign.isEmpty && behind.isEmpty }
 
-    /// All that is refused.
+    /// All skipped partitions.
     var partitions: PartitionSet {
         var partitions = foreign
         partitions.formUnion(behind)

@@ -2,24 +2,25 @@ import GrepvineDistCore
 import GrepvineScan
 import GrepvineSearch
 
-/// Owners that let a search wait get competition: others search the same, whoever has something to
-/// show first goes on, and the loser is cancelled (G2).
+/// Hedged searches. When a replica is slow, other replicas search the same partitions; the side
+/// that produces a result first continues and the other is cancelled (G2).
 ///
-/// A slow source has nothing left in the merger, and is not finished, so nothing of what its rivals
-/// found comes out before one side has won.
+/// The slow search is unfinished and has no hits buffered in the merger, so the merger emits no
+/// hits from the hedged searches until one side has won.
 extension GrepStream {
-    /// Sources that have been silent for much longer than others took, each at most once.
+    /// The slow searches that have not been hedged yet.
     func slowSources(floor: Duration, now: Instant) -> [Source] {
         sources.filter { isSlow($0, floor: floor, now: now) && !$0.wasHedged }
     }
 
-    /// Whether others would be asked in vain when this owner was.
+    /// Whether the search has waited for a batch for at least `minDelay` and three times as long as
+    /// the slowest reply from another replica.
     func isSlow(_ source: Source, floor: Duration, now: Instant) -> Bool {
         source.isWaiting && source.rival == nil && !source.isResting
             && source.asked + patience(with: source, floor: floor) <= now
     }
 
-    /// When the next source becomes slow, unless it answers.
+    /// The earliest time at which a waiting search becomes slow.
     func nextSlow(floor: Duration) -> Instant? {
         sources.filter { $0.isWaiting && $0.rival == nil && !$0.isResting && !$0.wasHedged }
             .map { $0.asked + patience(with: $0, floor: floor) }.min()
@@ -34,8 +35,8 @@ extension GrepStream {
         if let index = source(of: search) { sources[index].wasHedged = true }
     }
 
-    /// What follows for the competition from a batch of this source: the searches that lost, and
-    /// whether rivals won.
+    /// Decides a hedge race after a batch from the search at `index`. Returns the searches that
+    /// lost and whether the hedged searches won.
     mutating func settle(_ index: Int, _ batch: GrepBatchMessage) -> (lost: [Source], won: Bool) {
         let source = sources[index]
         let hasSomething = !batch.hits.isEmpty || batch.state.isLast
@@ -54,7 +55,7 @@ extension GrepStream {
         return ([lost], true)
     }
 
-    /// Rivals take the place of a source that is no more. False when it had none.
+    /// Turns the hedges of an ended search into regular searches. Returns false if it had none.
     @discardableResult
     mutating func promoteRivals(of search: UInt64) -> Bool {
         var isAny = false
@@ -65,7 +66,8 @@ extension GrepStream {
         return isAny
     }
 
-    /// Drops a search's rivals, which came too late or failed: the search finds their hits itself.
+    /// Ends the hedges of a search after they lost or failed, and discards their hits. Returns
+    /// those that must be cancelled.
     mutating func dropRivals(of search: UInt64) -> [Source] {
         var dropped: [Source] = []
         for index in sources.indices where sources[index].rival == search {

@@ -2,60 +2,60 @@ import GrepvineDistCore
 import GrepvineScan
 import GrepvineSearch
 
-/// One grep of the whole cluster on the node that coordinates it: which owner searches which
-/// partitions, the merge of their hits, and what is still owed to the client (G1–G3).
+/// The coordinator's state for one cluster-wide grep: the assignment of partitions to replicas, the
+/// merge of their hits and the client's progress (G1–G3).
 struct GrepStream {
-    /// One owner's part.
+    /// The part of a grep that is assigned to one replica.
     struct Source {
-        /// `.none` while nobody is asked, because all owners were behind (G4).
+        /// The replica; `.none` while the search is deferred because all owners are stale (G4).
         let owner: NodeID
-        /// Owners that were asked for the same before.
+        /// Owners that were already tried for these partitions.
         var tried = GrepTrials()
-        /// What it was asked to search and has not refused.
+        /// The partitions assigned to the replica, minus those that it skipped.
         var partitions: PartitionSet
-        /// The search at the owner: the request id that opened it.
+        /// The ID of the search, which is the request ID that opened it.
         let search: UInt64
-        /// The key of the latest hit: another owner can go on from here.
+        /// The key of the latest hit, after which another replica can resume the search.
         var last: Key?
-        /// Batches that came.
         var received: UInt64 = 0
         var isWaiting = true
         var isOver = false
-        /// When it was last asked, and when to give up on it, while waiting.
+        /// When the outstanding batch was requested, and when that request times out.
         var asked: Instant
         var deadline: Instant
-        /// The longest that the owner has taken to answer so far.
+        /// The longest time that the replica has taken to send a batch.
         var longestAnswer = Duration.zero
-        /// The search that it competes with: what it finds waits until one of them has won.
+        /// For a hedged search, the ID of the slow search that it duplicates. Its hits are held
+        /// back until one of them wins.
         var rival: UInt64?
-        /// This rival has results to show.
+        /// Whether this hedged search has returned hits or finished.
         var isReady = false
-        /// Others were set on it: once is enough.
+        /// Whether this search has been hedged; that happens at most once.
         var wasHedged = false
 
         var isResting: Bool { owner == .none }
     }
 
     private(set) var query: GrepQuery
-    /// Where the page begins.
+    /// The position at which this page starts; nil for the first page.
     let start: GrepPosition?
     let session: UInt64
     let deadline: Instant
     var sources: [Source] = []
     var merger = HitMerger(sources: 0)
     var summary = GrepSummary()
-    /// The client's request that waits for a batch.
+    /// The client request that is waiting for the next batch.
     var waiting: RequestID?
     var lastUse: Instant
-    /// Which owners hold nothing of a key that the query names.
+    /// For each key with a required version, the owners that have no record of it.
     private var lacking: [Key: Set<NodeID>] = [:]
-    /// Partitions that were not searched to their end.
+    /// Partitions that were not searched completely.
     private(set) var missing = PartitionSet()
     private(set) var matchingLines = 0
     private var answerBytes = 0
-    /// Up to where hits were handed out.
+    /// The position of the last hit returned to the client.
     private(set) var position: GrepPosition?
-    /// No more is taken in: what is certain already is the rest.
+    /// Set when the deadline passes. Only hits whose order is already final are still returned.
     private(set) var isEnding = false
     private(set) var isDone = false
 
@@ -87,7 +87,8 @@ struct GrepStream {
 
     func source(of search: UInt64) -> Int? { sources.firstIndex { $0.search == search } }
 
-    /// Takes one owner's batch. What it refused must go to others.
+    /// Adds a replica's batch to the merge. The caller must reassign the partitions that the
+    /// replica skipped.
     mutating func receive(_ batch: GrepBatchMessage, from index: Int, now: Instant) {
         sources[index].isWaiting = false
         sources[index].received += 1
@@ -107,15 +108,16 @@ struct GrepStream {
         if batch.state.isLast { end(index) }
     }
 
-    /// What an owner of these partitions is asked: what was seen of others does not matter to it.
+    /// The query to send to a replica, with only the required versions that fall into its
+    /// partitions.
     func query(about partitions: PartitionSet) -> GrepQuery {
         var query = query
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
         return query
     }
 
-    /// An owner holds nothing of these keys. When none does, a key that the query names is gone, as
-    /// it is for a reader, and nobody needs to have it.
+    /// Records that an owner has no record of these keys. Once all owners of a key report this, the
+    /// key counts as deleted, as it would for a read, and its version is no longer required.
     mutating func learn(
         lacking keys: [Key], at owner: NodeID, among owners: (Key) -> [NodeID]
     ) {
@@ -126,7 +128,7 @@ struct GrepStream {
         }
     }
 
-    /// The owner sends nothing more.
+    /// Marks a search as finished; no more batches are expected from it.
     mutating func end(_ index: Int) {
         guard !sources[index].isOver else { return }
         sources[index].isOver = true
@@ -140,10 +142,12 @@ struct GrepStream {
         sources[index].deadline = deadline
     }
 
-    /// Sources that must send more before the order of hits is certain.
+    /// Indexes of the searches from which the merge needs another batch that has not been requested
+    /// yet.
     var wanted: [Int] { merger.wants.filter { !sources[$0].isWaiting && !sources[$0].isOver } }
 
-    /// Hits whose place is certain, up to a batch, cut where the page ends.
+    /// Removes and returns up to one batch of hits whose order is final, stopping at the end of the
+    /// page.
     mutating func take() -> [DocumentHit] {
         var hits: [DocumentHit] = []
         var size = 0
@@ -166,7 +170,8 @@ struct GrepStream {
             hits.append(hit)
         }
         if isEnding, !isDone {
-            // What was found and has no certain place will not be shown.
+            // Hits still buffered in the merger are not returned, so their partitions are
+            // incomplete.
             for index in sources.indices where merger.isHolding(index) {
                 miss(sources[index].partitions, .deadline)
             }
@@ -175,8 +180,8 @@ struct GrepStream {
         return hits
     }
 
-    /// Leaves what the limit allows; ends the page when that is nothing. Returns the last line that
-    /// is left of a document that has more, and 0 otherwise.
+    /// Truncates the hit to the remaining limit, or ends the page if the limit is used up. Returns
+    /// the number of the last matching line kept if the hit was truncated, otherwise 0.
     private mutating func cut(_ hit: inout DocumentHit, limit: Int) -> Int {
         let left = limit - matchingLines
         guard left > 0 else {
@@ -193,7 +198,7 @@ struct GrepStream {
         isDone = true
     }
 
-    /// The last word of the stream.
+    /// The summary to send with the last batch.
     func finalSummary() -> GrepSummary {
         var final = summary
         final.missing = missing.elements
@@ -201,12 +206,13 @@ struct GrepStream {
         return final
     }
 
-    /// Every owner was asked, and none took more searches.
+    /// Whether no partition was searched because all replicas were overloaded.
     var wasTurnedAway: Bool {
         missing.count == Partition.count && summary.reasons == [.overloaded]
     }
 
-    /// Time is over. The order of hits ends where it is certain, so that a cursor can go on there.
+    /// Stops the grep at its deadline. The results end at the last hit whose order is final, so a
+    /// cursor can resume there.
     mutating func stop() {
         isEnding = true
         for source in sources where !source.isOver && source.rival == nil {
@@ -230,7 +236,8 @@ extension GrepSummary {
 }
 
 extension DocumentHit {
-    /// The first `count` matching lines with their context. Returns the last one's number.
+    /// Keeps only the first `count` matching lines and their context. Returns the number of the
+    /// last matching line kept.
     package mutating func keepFirst(_ count: Int, after: Int) -> Int {
         var seen = 0
         var end = lines.count
@@ -248,7 +255,8 @@ extension DocumentHit {
         lines.removeSubrange(end...)
         matchingLines = min(matchingLines, count)
         matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
-        // What is said of the whole document comes with its last line.
+        // The binary-content offset describes the whole document and is reported only with its last
+        // line.
         binaryOffset = nil
         return last
     }

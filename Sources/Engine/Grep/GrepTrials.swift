@@ -1,15 +1,15 @@
 import GrepvineDistCore
 
-/// Which owners were asked for a part of a grep in vain.
+/// The owners that were tried without success for a set of partitions in a grep.
 struct GrepTrials {
     /// Owners that failed, or turned out not to own the partitions.
     var failed: [NodeID] = []
-    /// Owners that lack versions the query names (G4), or may have missed writes. They may be asked
-    /// again.
+    /// Owners that lack a version that the query requires (G4), or may have missed writes. They may
+    /// be retried.
     var behind: [NodeID] = []
-    /// Since when that was so of all that are left.
+    /// When all remaining owners were first found to be stale.
     var behindSince: Instant?
-    /// Nobody had everything in time: now whoever is left searches what there is.
+    /// Set once no owner has caught up in time; a stale owner then searches the data that it has.
     var takesGaps = false
 
     var all: [NodeID] { failed + behind }

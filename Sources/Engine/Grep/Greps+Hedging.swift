@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// A grep does not wait for one slow owner while another one holds the same (G2).
+/// Hedging, so that a grep does not wait for a slow replica when another has the same data (G2).
 extension Greps {
-    /// Sets other owners on what owners do that have been silent for much longer than others took.
+    /// Starts hedged searches on other replicas for each slow search, within the hedging budget.
     mutating func hedge(
         _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -14,7 +14,7 @@ extension Greps {
         for source in stream.slowSources(floor: floor, now: context.now.instant) {
             let tried = source.tried.failed(silent.map(\.owner))
             let (parts, missing) = spread(source.partitions, excluding: tried.all, context, replica)
-            // Half of it would not end the wait.
+            // A hedge that covers only some of the partitions could not replace the slow search.
             guard missing.isEmpty, !parts.isEmpty else { continue }
             guard hedging.budget.spend() else {
                 context.metrics.grep.hedgesDenied += 1
@@ -27,7 +27,7 @@ extension Greps {
         }
     }
 
-    /// Ends the competition when this batch decides it.
+    /// Cancels the losing searches if this batch decides a hedge race.
     mutating func settle(
         _ id: UInt64, _ index: Int, _ batch: GrepBatchMessage, _ context: inout NodeContext
     ) {

@@ -1,10 +1,10 @@
 import GrepvineDistCore
 import GrepvineScan
 
-/// The parts of a grep that owners do: every partition exactly once at a live owner in sync, and at
-/// another one when that owner fails (G2).
+/// Assignment of partitions to replicas. Each partition is searched exactly once on a live, in-sync
+/// owner, and moves to another owner if that one fails (G2).
 extension Greps {
-    /// Spreads partitions over live owners and opens a search at each.
+    /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
         _ partitions: PartitionSet, after: Key?, tried: GrepTrials = GrepTrials(),
         because reason: GrepSummary.Reason = .unreachable, for id: UInt64,
@@ -19,7 +19,8 @@ extension Greps {
         open(parts, after: after, tried: tried, for: id, &context)
     }
 
-    /// Which live owner in sync searches which of the partitions, and those that have none.
+    /// Picks a live owner for each partition, preferring responsive ones. Also returns the
+    /// partitions for which no owner is left.
     func spread(
         _ partitions: PartitionSet, excluding: [NodeID], _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -47,7 +48,8 @@ extension Greps {
             && !hedging.isSlow(owner, now: context.now.instant)
     }
 
-    /// Opens a search at each owner; as a rival of another search when there is one.
+    /// Opens a search on each assigned owner. If `hedgeOf` is given, they are hedges of that
+    /// search.
     mutating func open(
         _ parts: [NodeID: PartitionSet], after: Key?, tried: GrepTrials, rival: UInt64? = nil,
         for id: UInt64, _ context: inout NodeContext
@@ -71,8 +73,8 @@ extension Greps {
         }
     }
 
-    /// How long an owner may say nothing. This node itself is not dead but busy, and takes as long
-    /// as it takes; others get ahead of it by hedging.
+    /// The deadline for an owner's next batch. The local search may take until the grep's deadline,
+    /// because this node can be busy but not dead; hedging covers a slow local search.
     private func patience(
         with owner: NodeID, for id: UInt64, _ context: borrowing NodeContext
     ) -> Instant {
@@ -89,7 +91,7 @@ extension Greps {
         }
     }
 
-    /// A batch of an owner.
+    /// Handles a batch from a replica, ignoring duplicates and batches of ended searches.
     mutating func onGrepBatch(
         _ batch: GrepBatchMessage, of search: UInt64, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
@@ -109,7 +111,7 @@ extension Greps {
         pump(id, &context)
     }
 
-    /// What an owner refused goes to others.
+    /// Reassigns the partitions that a replica skipped to other owners.
     private mutating func move(
         _ refusals: GrepRefusals, of source: GrepStream.Source, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -129,7 +131,8 @@ extension Greps {
             &context, replica)
     }
 
-    /// An owner will not finish its part: only what it has not delivered moves to others (G2).
+    /// Handles a failed search by resuming it on other owners after the last key that it delivered
+    /// (G2).
     mutating func fail(
         search: UInt64, because reason: GrepSummary.Reason = .unreachable,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -175,7 +178,7 @@ extension Greps {
         }
     }
 
-    /// Ends searches at their owners.
+    /// Cancels the searches on their replicas.
     mutating func drop(_ sources: [GrepStream.Source], _ context: inout NodeContext) {
         for source in sources {
             streamOfSearch[source.search] = nil

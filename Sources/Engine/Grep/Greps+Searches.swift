@@ -3,11 +3,11 @@ import GrepvineScan
 import GrepvineStorage
 import GrepvineTransport
 
-/// Searching this node's own replicas, for itself and for coordinators elsewhere. The scan runs on
-/// the search thread, never here.
+/// The replica side of a grep: searches of this node's data for a local or remote coordinator. The
+/// scan itself runs on the search thread.
 extension Greps {
-    /// Searches those of the partitions that this node owns, has in sync and is not behind in;
-    /// names the others. What was looked up for that is in the snapshot.
+    /// Starts a search of the requested partitions that this node owns and has up to date, and
+    /// reports the rest as skipped. The search's snapshot includes every version checked here.
     mutating func onGrepOpen(
         _ message: GrepOpenMessage, _ request: UInt64, from peer: NodeID, budget: Duration,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -21,7 +21,8 @@ extension Greps {
         let refusals = refusals(of: message, context, replica)
         var partitions = message.partitions
         partitions.subtract(refusals.partitions)
-        // Searches are equal whatever was seen: each sees all that it was admitted for.
+        // The required versions were checked above. Removing them lets otherwise identical searches
+        // share a scan.
         var query = message.query
         query.atLeast = []
         let id = context.nextID()
@@ -61,7 +62,8 @@ extension Greps {
             else { continue }
             let found = seen.key.bytes.withUnsafeBytes { replica.answer($0, partition, context) }
             guard found.version < seen.version else { continue }
-            // What all owners agreed on up to here and is not there any more was deleted (T4).
+            // A version at or below the stable purge horizon that has no record was deleted and its
+            // tombstone purged (T4).
             let isPurged = seen.version.clock <= replica.fenceTable[partition].stable
             if !found.isRecord, isPurged { continue }
             refusals.behind.insert(partition)
@@ -70,13 +72,14 @@ extension Greps {
         return refusals
     }
 
-    /// What the query allows, and what this node does.
+    /// The lower of the query's and this node's limit on scanned bytes; nil if neither has one.
     private func mostBytes(for query: GrepQuery, _ context: borrowing NodeContext) -> Int? {
         guard let own = context.limits.searchBytes else { return query.maxBytes }
         return min(query.maxBytes ?? own, own)
     }
 
-    /// Batches are numbered, so that a repeated or overtaken request changes nothing.
+    /// Handles a request for the next batch. Duplicate and reordered requests are recognised by the
+    /// batch number and ignored.
     mutating func onGrepNext(
         _ request: UInt64, batch: UInt64, from peer: NodeID, _ context: inout NodeContext
     ) {
@@ -104,7 +107,8 @@ extension Greps {
         context.effects.append(.searchCancel(id))
     }
 
-    /// What the search thread found goes to the coordinator that asked, or waits until it asks.
+    /// Sends a batch from the search thread to the coordinator, or buffers it until the coordinator
+    /// requests it.
     mutating func onSearched(
         _ report: SearchReport, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -121,7 +125,7 @@ extension Greps {
     private mutating func deliver(_ report: SearchReport, _ context: inout NodeContext) {
         guard let search = own[report.id] else { return }
         var report = report
-        // A long hit is the last of its batch.
+        // An oversized hit is always the last in its batch.
         let isCut = report.hits.last?.isTooLong ?? false
         if isCut { report.hits[report.hits.count - 1].shorten() }
         own[report.id]?.isOwed = false
@@ -135,7 +139,7 @@ extension Greps {
         deliver(batch, of: search.request, to: search.peer, &context)
     }
 
-    /// What was done for nobody any more was done as well.
+    /// Adds a finished or cancelled search to the metrics.
     private mutating func count(_ report: SearchReport, _ context: inout NodeContext) {
         guard report.state.isLast || report.isCancelled else { return }
         if report.isCancelled { context.metrics.grep.searchesCancelled += 1 }
@@ -155,7 +159,7 @@ extension Greps {
         _ = context.send(batch, request, to: peer)
     }
 
-    /// A coordinator that has not asked for more for so long is gone.
+    /// Closes a search whose coordinator has requested no batch within the idle timeout.
     mutating func searchDue(_ id: UInt64, _ context: inout NodeContext) {
         guard let search = own[id] else { return }
         let end = search.lastUse + context.timeouts.idleStream
@@ -168,20 +172,20 @@ extension Greps {
 }
 
 extension DocumentHit {
-    /// No frame takes its lines with what is told of each.
+    /// Whether the hit's encoded lines and match offsets are too large for one frame.
     fileprivate var isTooLong: Bool {
         let room = FrameHeader.longestFrame - (1 << 20)
-        // Most are far from it, and need not be looked at number by number.
+        // The cheap estimate rules out most hits before the exact size is computed.
         return size + 8 * matches > room && LineBlock.size(of: lines) > room
     }
 
-    /// Leaves the first lines, as many as a frame takes.
+    /// Drops trailing lines or matches until the hit fits into a frame.
     fileprivate mutating func shorten() {
         while isTooLong {
             if matchingLines > 1 {
                 _ = keepFirst(matchingLines / 2, after: 0)
             } else {
-                // One line with a match nearly everywhere.
+                // Only one line is left, so drop half of its match offsets.
                 for index in lines.indices {
                     lines[index].matches.removeLast(lines[index].matches.count / 2)
                 }

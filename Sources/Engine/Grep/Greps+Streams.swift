@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 import GrepvineSearch
 
-/// Coordinating a grep for a client: hits merged by key, and an honest account of what could not be
-/// covered (section 13).
+/// The client side of a grep: streams hits merged in key order and reports the partitions that
+/// could not be searched.
 extension Greps {
     mutating func begin(
         _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ context: inout NodeContext,
@@ -32,8 +32,9 @@ extension Greps {
         guard streams.count < context.limits.grepStreams else {
             context.metrics.overloaded += 1
             let text =
-                "\(streams.count) greps are open on this node, the limit; nothing was"
-                + " searched, try again later"
+                "too many concurrent greps on this node, the limit is"
+                    + " \(context.limits.grepStreams) (grep-max-concurrent); nothing was"
+                    + " searched"
             return context.reply(.failure(Failure(.overloaded, text)), to: request)
         }
         context.metrics.grep.greps += 1
@@ -50,10 +51,10 @@ extension Greps {
         pump(id, &context)
     }
 
-    /// The client wants the next batch.
+    /// Handles a client's request for the next batch.
     mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
         guard streams[id]?.session == request.session else {
-            let text = "stream \(id) is over or was never opened on this connection"
+            let text = "grep stream \(id) has ended or was not opened on this connection"
             return context.reply(.failure(Failure(.unknownStream, text)), to: request)
         }
         if let replaced = streams[id]?.waiting {
@@ -74,7 +75,8 @@ extension Greps {
         context.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
     }
 
-    /// Answers the waiting client when something is certain, and asks owners for more.
+    /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
+    /// needs.
     mutating func pump(_ id: UInt64, _ context: inout NodeContext) {
         guard let request = streams[id]?.waiting, var stream = streams[id] else { return }
         let hits = stream.take()
@@ -102,11 +104,12 @@ extension Greps {
         return .failure(
             Failure(
                 .overloaded,
-                "all owners run as many searches as they take (grep-max-concurrent); nothing was"
-                    + " searched, try again later"))
+                "all replicas have reached their limit of concurrent searches"
+                    + " (grep-max-concurrent); nothing was searched"))
     }
 
-    /// With the names of the nodes that took part, and where the next page begins.
+    /// The final summary, with the names of the participating nodes and the cursor for the next
+    /// page.
     private func summary(of stream: GrepStream, _ context: borrowing NodeContext) -> GrepSummary {
         var summary = stream.finalSummary()
         if summary.limitReached || summary.deadlinePassed,
@@ -121,13 +124,14 @@ extension Greps {
         return summary
     }
 
-    /// What goes on behind a position of a query.
+    /// Returns the cursor that resumes the query after `position`; nil if this node has no
+    /// topology.
     package func cursor(
         at position: GrepPosition, of query: GrepQuery, _ context: borrowing NodeContext
     ) -> String? {
         guard let cluster = context.topology?.clusterID else { return nil }
         var position = position
-        // An earlier page may have ended within the same document.
+        // The previous page may have ended within the same document.
         if position.line > 0, let text = query.cursor,
             let start = try? GrepCursor(text, for: query, cluster: cluster).position,
             start.key == position.key
@@ -138,8 +142,7 @@ extension Greps {
             .sealed(for: query, cluster: cluster)
     }
 
-    /// Looks after one stream from time to time: slow and silent owners, the deadline, an idle
-    /// client.
+    /// Runs a stream's periodic checks: idle client, grep deadline, timed-out searches and hedging.
     mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica)
     {
         guard let stream = streams[id] else { return }
@@ -176,7 +179,7 @@ extension Greps {
         for source in stream.sources { streamOfSearch[source.search] = nil }
     }
 
-    /// The client is gone and so is what it had open.
+    /// Closes all streams of a disconnected client.
     mutating func close(of session: UInt64, _ context: inout NodeContext) {
         for id in streams.keys.sorted() where streams[id]?.session == session {
             closeStream(id, &context)

@@ -1,11 +1,11 @@
 import GrepvineDistCore
 
-/// Waiting for owners that have missed writes, or have not got what the asker of a grep has seen
+/// Waiting for replicas that have missed writes or lack a version that the client has already seen
 /// (G4).
 extension Greps {
-    /// All live owners of these partitions are behind. What they lack is usually on its way, so
-    /// they are asked again, a few times. Until then the part stands for what may come before the
-    /// hits of others.
+    /// Schedules a retry for partitions whose live owners are all stale, since the missing writes
+    /// are usually in flight. Meanwhile a placeholder search holds back the merge, because these
+    /// partitions may contain earlier keys.
     mutating func rest(
         _ partitions: PartitionSet, after: Key?, tried: GrepTrials, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -15,7 +15,7 @@ extension Greps {
         let since = tried.behindSince ?? context.now.instant
         guard context.now.instant < since + pause * 2 else {
             streams[id]?.miss(partitions, .stale)
-            // It is said that something may be missing, and all that there is comes.
+            // Stop waiting: search the stale data, and report the result as incomplete.
             var last = GrepTrials(failed: tried.failed)
             last.takesGaps = true
             return search(partitions, after: after, tried: last, for: id, &context, replica)

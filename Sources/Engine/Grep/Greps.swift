@@ -1,32 +1,33 @@
 import GrepvineDistCore
 import GrepvineScan
 
-/// All grep that a node is part of: streams that it coordinates for clients, and searches of its
-/// own replicas that it runs for itself and for others.
+/// Coordinates cluster-wide greps for clients, and runs searches of this node's data for any
+/// coordinator.
 package struct Greps {
-    /// A search of this node's own replicas.
+    /// A search of the data stored on this node.
     struct OwnSearch {
-        /// The coordinator, which may be this node, and its name for the search.
+        /// The coordinator, which may be this node, and its request ID for the search.
         let peer: NodeID
         let request: UInt64
-        /// Told with the first batch.
+        /// The partitions that are not searched; reported with the first batch.
         var refusals: GrepRefusals
-        /// Batches that were sent.
         var delivered: UInt64 = 0
-        /// A batch was asked for and has not come.
+        /// Whether the coordinator is waiting for a batch that the search thread has not produced
+        /// yet.
         var isOwed = true
-        /// Made ahead: what is sent when the next one is asked for.
+        /// A batch that was produced before the coordinator requested it.
         var ready: SearchReport?
         var lastUse: Instant
     }
 
     var streams: [UInt64: GrepStream] = [:]
-    /// Request id of an opened search at an owner → the stream it belongs to.
+    /// Maps the ID of each open replica search to the ID of its stream.
     var streamOfSearch: [UInt64: UInt64] = [:]
     var own: [UInt64: OwnSearch] = [:]
     var hedging = GrepHedging()
 
-    /// At most one matches: a second search of the same name is not opened.
+    /// Finds the local search for a coordinator's request. At most one exists, because duplicate
+    /// open requests are ignored.
     func ownSearch(of peer: NodeID, request: UInt64) -> UInt64? {
         own.first { $0.value.peer == peer && $0.value.request == request }?.key
     }

@@ -2,13 +2,15 @@ import GrepvineDistCore
 import GrepvineScan
 import GrepvineStorage
 
-/// One segment at a time is indexed, so what is under way is bounded by a segment and its index.
+/// Schedules the building of trigram indexes for grep. Only one segment is indexed at a time, which
+/// bounds the memory in use.
 struct Indexing {
     var isUnderWay = false
 }
 
 extension Indexing {
-    /// From time to time: which segments have been quiet for long enough?
+    /// Finds segments that have been unchanged for long enough and starts indexing the next one.
+    /// Called periodically.
     mutating func look(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard context.configuration.indexesForGrep else { return }
         replica.findIndexableSegments()
@@ -23,7 +25,8 @@ extension Indexing {
             .index(IndexTask(order: order, unitSize: context.configuration.indexUnitSize)))
     }
 
-    /// The segment may have been freed meanwhile, or its memory be needed for something else.
+    /// Attaches a finished index to its segment, or discards it if the segment was freed or memory
+    /// is short.
     mutating func onIndexed(
         _ report: IndexReport, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

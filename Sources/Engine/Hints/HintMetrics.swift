@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// What is kept for owners that missed writes.
+/// Metrics for hinted handoff.
 extension MetricsReport {
     static func hints(_ node: borrowing Node, _ report: inout Report) {
         report.gauge(
@@ -15,9 +15,9 @@ extension MetricsReport {
             node.hints.bytes)
         report.header(
             "hints_total", "counter",
-            "Hinted handoff writes on this node, by target replica (owner) and event: queued, "
-                + "replayed, expired (--hints-age), dropped (no room). Anti-entropy repairs the "
-                + "last two.")
+            "Hinted handoff writes on this node, by target replica (owner) and event:"
+                + " queued, replayed, expired (--hints-age), dropped (hint memory limit)."
+                + " Anti-entropy repairs the last two.")
         for owner in node.hints.owners {
             guard let counts = node.hints.targets[owner]?.counts else { continue }
             for (event, count) in [

@@ -1,34 +1,34 @@
 import GrepvineDistCore
 
-/// One write that an owner missed.
+/// A write that an owner missed, stored by the coordinator for later replay.
 struct Hint {
     let key: Key
     let version: Version
     let partition: Partition
-    /// In its stored form.
+    /// The record in its storage encoding.
     let record: [UInt8]
-    /// When the owner missed its first write of this key.
+    /// When the owner first missed a write of this key.
     var began: Instant
 
-    /// With what keeping it costs beside the record.
+    /// Estimated memory use in bytes, including bookkeeping overhead.
     var size: Int { record.count + key.bytes.count + 160 }
 }
 
-/// The hints of one owner and one partition: the newest version of each key, in the order of the
-/// first one that was missed.
+/// FIFO queue of the hints for one owner and one partition. It keeps only the newest version of
+/// each key, at the position of the key's first missed write.
 struct HintQueue {
     private var hints: [Key: Hint] = [:]
-    /// From `start` on, the keys of `hints`.
+    /// The keys of `hints` in queue order. Entries before `start` have been dequeued.
     private var order: [Key] = []
     private var start = 0
     private(set) var bytes = 0
 
     var count: Int { hints.count }
 
-    /// When the one that waits longest began.
+    /// The `missedAt` time of the hint at the head of the queue.
     var oldest: Instant? { start < order.count ? hints[order[start]]?.began : nil }
 
-    /// Keeps the newer of two.
+    /// Adds a hint. If the key is already queued, the newer version is kept.
     mutating func add(_ hint: Hint) {
         guard let known = hints[hint.key] else {
             order.append(hint.key)
@@ -50,7 +50,7 @@ struct HintQueue {
         start += 1
         bytes -= hint.size
         if hints.isEmpty {
-            // With all the room that its busiest moment took.
+            // Release the capacity that the queue grew to at its peak.
             self = HintQueue()
         } else if start > 64, start * 2 > order.count {
             order.removeFirst(start)

@@ -1,19 +1,22 @@
-/// How much is kept for owners that miss writes (H1).
+/// Limits for hinted handoff (Dynamo, DeCandia et al., 2007), in which a coordinator stores the
+/// writes that a replica missed and replays them when it returns. Anti-entropy repairs the writes
+/// whose hints exceed these limits.
 public struct NodeHintSettings: Sendable {
-    /// Bytes of hints for all owners.
+    /// Maximum memory for all hints on this node, in bytes. The default is 64 MiB.
     public var memory = 64 << 20
-    /// Bytes of hints for one of them.
+    /// Maximum memory for the hints of any one target node, in bytes. The default is 32 MiB.
     public var memoryPerNode = 32 << 20
-    /// A hint that its owner did not take for so long expires, and its partition is compared
-    /// instead.
+    /// How long an undelivered hint is kept. When a hint expires, anti-entropy repairs its
+    /// partition instead. The default is three hours.
     public var age = Duration.seconds(3 * 3600)
 
-    /// What one owner may have to answer at a time.
+    /// Maximum number and size of unacknowledged hints per owner during replay.
     package static let replayCount = 128
     package static let replayBytes = 1 << 20
-    /// After a refusal or silence an owner is left in peace for so long, twice as long each time.
+    /// Bounds of the replay backoff after a rejection or timeout. The backoff doubles each time.
     package static let shortestPause = Duration.seconds(1)
     package static let longestPause = Duration.seconds(30)
 
+    /// Creates settings with the default values.
     public init() {}
 }

@@ -1,35 +1,38 @@
 import GrepvineDistCore
 
-/// What is kept for one owner, and how far its replay is (H1, H2).
+/// The hints stored for one owner, and the progress of their replay (H1, H2).
 struct HintTarget {
+    /// A replayed hint that is waiting for the owner's reply.
     struct Sent {
         let hint: Hint
         let deadline: Instant
     }
 
+    /// Cumulative hint counters for the metrics.
     struct Counts {
         var queued: UInt64 = 0
-        /// Taken by the owner, or not needed by it any more.
+        /// Hints that the owner accepted or no longer needed.
         var replayed: UInt64 = 0
         var expired: UInt64 = 0
         var dropped: UInt64 = 0
     }
 
     private var queues = [HintQueue](repeating: HintQueue(), count: Partition.count)
-    /// By the number of the write frame that waits for its answer.
+    /// Hints awaiting a reply, by the request ID of their write frame.
     private(set) var sent: [UInt64: Sent] = [:]
     private var sentBytes = 0
     private var queuedBytes = 0
     private(set) var waiting = 0
-    /// Where the replay goes on, one partition after the other.
+    /// Index of the partition being replayed.
     private var next = 0
-    /// Partitions whose hints had no room. More of them help nobody: all of it is compared once the
-    /// owner is back.
+    /// Partitions whose hints were dropped at the memory limit. Further hints for them are dropped
+    /// too, because anti-entropy compares the entire partition when the owner returns.
     private var full = PartitionSet()
-    /// Partitions of which it missed something, and whether it was told of all of them.
+    /// The partitions in which the owner missed writes, and whether it has been notified of all of
+    /// them.
     private(set) var missed = PartitionSet()
     var isTold = true
-    /// Nothing is sent before.
+    /// Replay is paused until this time.
     private(set) var resumes = Instant.start
     private var pause = HintSettings.shortestPause
     var counts = Counts()
@@ -37,7 +40,7 @@ struct HintTarget {
     var count: Int { waiting + sent.count }
     var bytes: Int { queuedBytes + sentBytes }
 
-    /// False when its partition has to be compared anyway.
+    /// Queues a hint. Returns false and drops it if its partition has overflowed.
     mutating func add(_ hint: Hint) -> Bool {
         if !missed.contains(hint.partition) {
             missed.insert(hint.partition)
@@ -60,14 +63,15 @@ struct HintTarget {
         queuedBytes += queues[index].bytes - bytes
     }
 
-    /// The owner is there: what it missed for want of room is compared from now on.
+    /// Clears the backoff and the overflow set when the owner connects. Anti-entropy now repairs
+    /// the overflowed partitions.
     mutating func welcome() {
         full = PartitionSet()
         resumes = .start
         pause = HintSettings.shortestPause
     }
 
-    /// The partition with the most bytes.
+    /// The partition whose queued hints use the most memory.
     var largest: (partition: Partition, bytes: Int)? {
         var best: (partition: Partition, bytes: Int)?
         for index in queues.indices where queues[index].bytes > best?.bytes ?? 0 {
@@ -76,7 +80,7 @@ struct HintTarget {
         return best
     }
 
-    /// Forgets the hints of a partition that has to be compared instead.
+    /// Drops the queued hints of a partition and marks it as overflowed.
     mutating func drop(_ partition: Partition) {
         counts.dropped += UInt64(forget(partition))
         full.insert(partition)
@@ -90,7 +94,8 @@ struct HintTarget {
         return queue.count
     }
 
-    /// Partitions with a hint that began before; their hints are forgotten.
+    /// Drops the queue of every partition whose oldest hint predates `time`, and returns those
+    /// partitions.
     mutating func expire(before time: Instant) -> [Partition] {
         var expired: [Partition] = []
         guard waiting > 0 else { return expired }
@@ -103,7 +108,8 @@ struct HintTarget {
         return expired
     }
 
-    /// The next one to send; nil while the owner has enough to answer or is left in peace.
+    /// Dequeues the next hint to send. Returns nil if none is queued, the in-flight window is full,
+    /// or replay is backing off.
     mutating func takeNext(now: Instant) -> Hint? {
         guard waiting > 0, resumes <= now, sent.count < HintSettings.replayCount,
             sentBytes < HintSettings.replayBytes
@@ -113,7 +119,7 @@ struct HintTarget {
             guard let hint = queues[index].takeFirst() else { continue }
             waiting -= 1
             queuedBytes -= hint.size
-            // One partition after the other.
+            // Drain this partition before moving on to the next.
             next = index
             return hint
         }
@@ -125,24 +131,25 @@ struct HintTarget {
         sentBytes += hint.size
     }
 
-    /// The owner has it, or something newer, or is no owner.
+    /// Completes a hint that the owner accepted or does not need, for example because it has a
+    /// newer version or no longer owns the partition.
     mutating func finish(_ number: UInt64) {
         guard let sent = sent.removeValue(forKey: number) else { return }
         sentBytes -= sent.hint.size
         counts.replayed += 1
         pause = HintSettings.shortestPause
-        // It has had the answer to what it was told before.
+        // The owner has replied to every hint, so it has also received the earlier notification.
         if count == 0, isTold { missed = PartitionSet() }
     }
 
-    /// Puts back a hint that the owner did not take, to be sent again later.
+    /// Requeues an in-flight hint that the owner did not accept.
     mutating func putBack(_ number: UInt64) {
         guard let sent = sent.removeValue(forKey: number) else { return }
         sentBytes -= sent.hint.size
         put(sent.hint)
     }
 
-    /// Ascending.
+    /// Returns the request IDs of the in-flight hints that have timed out, in ascending order.
     func overdue(at now: Instant) -> [UInt64] {
         sent.filter { $0.value.deadline <= now }.keys.sorted()
     }

@@ -2,8 +2,9 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The writes that other owners missed, kept by the node that coordinated them until the owners
-/// are back (H1). Past its bounds a partition is compared instead; nothing is forgotten silently.
+/// Hinted handoff: the coordinator of a write stores it for owners that missed it, and replays it
+/// when they return (H1). If hints exceed their memory or age limit, the partition is marked for
+/// anti-entropy instead, so no missed write is silently dropped.
 struct Hints {
     private(set) var targets: [NodeID: HintTarget] = [:]
 
@@ -11,23 +12,23 @@ struct Hints {
 
     var count: Int { targets.values.reduce(0) { $0 + $1.count } }
 
-    /// Owners with hints, ascending.
+    /// The owners that have queued or in-flight hints, sorted by ID.
     var waiting: [NodeID] { targets.filter { $0.value.count > 0 }.keys.sorted() }
 
     func isEmpty(for owner: NodeID) -> Bool { targets[owner].map { $0.count == 0 } ?? true }
 
-    /// Owners that ever missed something, ascending.
+    /// All owners that have ever missed a write, sorted by ID.
     var owners: [NodeID] { targets.keys.sorted() }
 
-    /// Changes what is kept for one owner.
+    /// Mutates the hints of one owner, creating the entry if needed.
     mutating func update<Result>(
         _ owner: NodeID, _ change: (inout HintTarget) -> Result
     ) -> Result {
         change(&targets[owner, default: HintTarget()])
     }
 
-    /// Keeps a hint, and answers which partitions of which owners have to be compared instead of
-    /// being kept.
+    /// Stores a hint and enforces the memory limits. Returns the owners and partitions whose hints
+    /// were dropped and that need anti-entropy instead.
     mutating func add(
         _ hint: Hint, for owner: NodeID, _ settings: HintSettings
     ) -> [(owner: NodeID, partition: Partition)] {
@@ -58,16 +59,16 @@ struct Hints {
     }
 }
 
-/// Hinted handoff (H1, H2): the coordinator of a write keeps it for the owners that missed it, and
-/// sends it once they are back.
+/// Storing hints, and replaying them at the pace of the owner's acks (H1, H2).
 extension Hints {
-    /// The write is answered, and these owners may still lack it.
+    /// Stores a hint for each owner that may still lack a write whose client has received its
+    /// reply.
     mutating func keep(of write: PendingWrite, for owners: [NodeID], _ context: inout NodeContext) {
         let hint = Hint(
             key: write.key, version: write.coordinator.version, partition: write.partition,
             record: write.record, began: context.now.instant)
         for owner in owners {
-            // What this node had no room for itself it finds at the others.
+            // The local replica had no capacity for the write; anti-entropy will fetch it.
             if owner == context.id {
                 context.markDirty(write.partition)
             } else {
@@ -76,8 +77,9 @@ extension Hints {
         }
     }
 
-    /// A client that coordinated a write says that an owner missed it. False for what says nothing.
-    /// The record is this node's own; when that is newer, whoever wrote it cares for it.
+    /// Stores a hint for a write that a client coordinated and an owner missed. The hint uses the
+    /// local copy of the record. If that copy is newer, its own coordinator is responsible and no
+    /// hint is stored. Returns false if the message is malformed.
     mutating func keep(
         ofClient body: UnsafeRawBufferPointer, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
@@ -106,7 +108,7 @@ extension Hints {
         }
     }
 
-    /// A connection to the owner is there.
+    /// Starts the replay when a connection to the owner is established.
     mutating func welcome(_ owner: NodeID, _ context: inout NodeContext) {
         guard targets[owner] != nil else { return }
         update(owner) { target in
@@ -117,7 +119,8 @@ extension Hints {
         replay(to: owner, &context)
     }
 
-    /// Who asks the owner alone must not get less than there is (G2).
+    /// Notifies the owner of the partitions in which it missed writes, so that it does not serve
+    /// incomplete results to single-replica queries such as grep (G2).
     private mutating func tell(_ owner: NodeID, _ context: inout NodeContext) {
         guard let target = targets[owner], !target.isTold, context.isReachable(owner) else {
             return
@@ -127,7 +130,7 @@ extension Hints {
         }
     }
 
-    /// Sends as much as the owner may have to answer at a time.
+    /// Sends hints to the owner until its in-flight window is full.
     private mutating func replay(to owner: NodeID, _ context: inout NodeContext) {
         guard context.isReachable(owner), !isEmpty(for: owner) else { return }
         while let hint = update(owner, { $0.takeNext(now: context.now.instant) }) {
@@ -144,13 +147,15 @@ extension Hints {
         }
     }
 
-    /// An owner's answer to a write that nobody waits for any more: to a hint, if it is one.
+    /// Handles a write reply that matches no pending client write. The reply is ignored unless it
+    /// belongs to an in-flight hint.
     mutating func onWriteReply(
         _ reply: WriteCoordinator.Reply, of number: UInt64, from owner: NodeID,
         _ context: inout NodeContext
     ) {
         guard let hint = targets[owner]?.sent[number]?.hint else { return }
-        // It came too late, and what owners took of it is theirs to reconcile (T3).
+        // The hint is below the purge horizon, so the owners must reconcile the write among
+        // themselves (T3).
         if case .fenced = reply { context.markDirty(hint.partition, at: owner) }
         update(owner) { target in
             switch reply {
@@ -164,13 +169,14 @@ extension Hints {
         replay(to: owner, &context)
     }
 
-    /// The connection broke: nothing that was sent counts.
+    /// Requeues all in-flight hints after the connection to the owner was lost.
     mutating func interrupt(to owner: NodeID) {
         guard let target = targets[owner], !target.sent.isEmpty else { return }
         for number in target.sent.keys.sorted() { update(owner) { $0.putBack(number) } }
     }
 
-    /// Goes on where an owner did not answer or was left in peace, and ends what is too old.
+    /// Periodic work: sends pending notifications, requeues timed-out hints, expires old hints and
+    /// resumes replay after a backoff.
     mutating func tend(_ context: inout NodeContext) {
         for owner in owners { tell(owner, &context) }
         for owner in waiting {

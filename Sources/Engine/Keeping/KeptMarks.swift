@@ -1,27 +1,28 @@
 package import GrepvineDistCore
 package import GrepvineStorage
 
-/// What a node keeps beside its records, in one piece: which of them are dead, and its notes. An
-/// older one is always right: then records are there once more that others know to be deleted, and
-/// that is learned from them as by any owner that was away.
+/// A snapshot of the state that a node persists beside its log: which records are dead, and the
+/// current metadata records. Loading an older checkpoint is always safe. Deleted records then
+/// reappear locally, and the node learns of their deletion from its peers, like any replica that
+/// was down.
 package struct KeptMarks: Hashable, Sendable {
     package var owner: NodeID
-    /// Which start of the machine it was: what a process has written before its end is there,
-    /// unless the machine has ended, too. Empty when nobody knows.
+    /// The operating system's boot ID, or empty if unknown. If it is unchanged after a restart, the
+    /// machine did not crash, so even writes that were not fsynced have survived.
     package var machineStart: [UInt8]
-    /// Everything that was acknowledged was on the disk before.
+    /// Whether every write was fsynced before it was acknowledged.
     package var wasSynced: Bool
-    /// The node ended in order.
+    /// Whether the node shut down cleanly.
     package var isClosed: Bool
-    /// The node had everything that it should have: it was not copying from others.
+    /// Whether the replica had all of its data, that is, no partition was recovering.
     package var isComplete: Bool
-    /// All that hold now, encoded.
+    /// The encoded `MetadataRecord`s that were in effect at the checkpoint.
     package var notes: [[UInt8]]
-    /// Notes in the log with a higher number came later.
+    /// Metadata records in the log with a higher sequence number are newer than the checkpoint.
     package var noted: UInt64
-    /// By the serial of the segment, for all that there were.
+    /// The dead-record bitmap of every segment that existed, by serial number.
     package var dead: [UInt64: [UInt64]]
-    /// What has this serial or a higher one came later.
+    /// Segments with this serial number or a higher one are newer than the checkpoint.
     package var next: UInt64
 
     package init(
@@ -40,19 +41,20 @@ package struct KeptMarks: Hashable, Sendable {
         self.next = next
     }
 
-    /// All that was acknowledged is there.
+    /// Whether the log contains every write that the node acknowledged.
     ///
-    /// - Parameter start: what `machineStart` would be now.
+    /// - Parameter bootID: the operating system's current boot ID.
     package func isWhole(now start: [UInt8]) -> Bool {
         isComplete && (isClosed || wasSynced || (!start.isEmpty && machineStart == start))
     }
 
-    /// The file of a segment that was to be deleted when the node ended.
+    /// Whether the segment was freed before the checkpoint, so that its file only awaits deletion.
     package func isLeftOver(_ serial: UInt64) -> Bool { serial < next && dead[serial] == nil }
 
     private static let magic = Array("GRVMARK1".utf8)
 
-    /// Magic, owner, flags, the start of the machine, notes, and dead records; then a checksum.
+    /// Encodes the magic bytes, owner, flags, machine boot ID, metadata records and dead-record
+    /// bitmaps, followed by a checksum.
     package func encoded(checksum: ([UInt8]) -> UInt32) -> [UInt8] {
         let size = dead.values.reduce(0) { $0 + $1.count * 8 + 12 }
         var bytes = ByteWriter(capacity: 384 + size + notes.reduce(0) { $0 + $1.count + 4 })
@@ -78,7 +80,7 @@ package struct KeptMarks: Hashable, Sendable {
         return bytes.bytes
     }
 
-    /// Nil for what is damaged.
+    /// Decodes a checkpoint. Returns nil if it is corrupt.
     package init?(decoding bytes: [UInt8], checksum: ([UInt8]) -> UInt32) {
         guard bytes.count > 4, bytes.starts(with: Self.magic) else { return nil }
         let content = Array(bytes.dropLast(4))
@@ -122,11 +124,12 @@ package struct KeptMarks: Hashable, Sendable {
     }
 }
 
-/// What an earlier life of a node has left behind.
+/// The log segments and checkpoint that a previous boot left in the data directory.
 package struct KeptRecords: Sendable {
     package var segments: [KeptSegment]
     package var marks: KeptMarks?
-    /// All that it had acknowledged is there, unless something is damaged.
+    /// Whether the segments contain every acknowledged write, provided that none of them is
+    /// corrupt.
     package var isWhole: Bool
 
     package init(segments: [KeptSegment], marks: KeptMarks?, isWhole: Bool) {

@@ -1,13 +1,13 @@
 import GrepvineDistCore
 
 extension LocalReplica {
-    /// Whether a checkpoint may claim that this replica has all that it acknowledged.
+    /// Whether the replica has every write that it acknowledged. Each checkpoint records this flag.
     func isComplete(_ context: borrowing NodeContext) -> Bool {
         context.topology != nil && unsynced == 0
     }
 
-    /// Starts what had to wait for the cluster time after a restart. True if the loaded records
-    /// were waiting for it and can be served now.
+    /// Runs the startup steps that were deferred until the cluster time is known. Returns true if
+    /// the records loaded from disk were waiting for this and can now be served.
     mutating func endWaitForTime(_ context: borrowing NodeContext) -> Bool {
         guard context.time.isKnown else { return false }
         if persistence.lacksHistory { rememberFromNow(context) }

@@ -1,19 +1,21 @@
 import GrepvineDistCore
 
-/// What a node with a log must not forget although it is no record of a key. Each is written to the
-/// log when it becomes true, and all that are true still are written with the marks.
+/// Replica state that must survive a restart but is not a key's record. Each metadata record is
+/// appended to the write-ahead log when it takes effect, and every checkpoint contains the ones
+/// still in effect.
 enum Note: Hashable {
-    /// Where the node stands with the others about a partition (T2–T4).
+    /// The purge horizon of a partition (T2–T4).
     case fence(FenceTable.Entry)
-    /// The node accepts nothing older than the ballot until the operation is over (C2).
+    /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
+    /// command or transaction ends (C2).
     case promise(Version, Key, program: CommitRecord.ID?)
-    /// Some values went for room, so that older ones of other owners must stay out (E1).
+    /// Values were evicted, so repair must not restore older versions from other owners (E1).
     case evictions
-    /// The latest stamp that it had seen: those of a cluster whose clocks were ahead for a while
-    /// stay above the time (V3).
+    /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
+    /// cluster's clocks ran fast for a while (V3).
     case clock(HybridClock)
 
-    /// One byte that tells which, then 8 bytes for each number; a key comes last.
+    /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
         var bytes = ByteWriter(capacity: 64)
         switch self {
@@ -39,7 +41,7 @@ enum Note: Hashable {
         return bytes.bytes
     }
 
-    /// Nil for what no version up to this one has written.
+    /// Decodes a metadata record. Returns nil for an unknown tag or malformed input.
     init?(decoding bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         switch reader.readUInt8() {

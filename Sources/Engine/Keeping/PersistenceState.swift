@@ -1,40 +1,42 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// State of this node's write-ahead log and checkpoint (docs/decisions/0038).
+/// State of this node's write-ahead log and checkpoint (decision 0038).
 ///
-/// `LocalReplica` owns it, and lends it the records, horizons and promises that it logs and loads.
+/// `LocalReplica` owns this value and passes in the records, horizons and promises to log or load.
 struct PersistenceState {
-    /// All that the previous boot acknowledged or promised was found on disk.
+    /// Whether every write and promise that the previous boot acknowledged was found on disk.
     private(set) var isWhole = false
-    /// If `isWhole`, no timestamp that a previous boot stored is above this one.
+    /// If `isIntact`, an upper bound on the timestamps that previous boots stored.
     private(set) var restored = HybridClock(rawValue: 0)
     /// Overwritten versions are not recorded yet, because the node does not know the time.
     var lacksHistory = false
     /// The number of metadata records and partition resets so far.
     private var noted: UInt64 = 0
     private var hasNotedEvictions = false
-    /// Partitions that were reset since the last checkpoint, with the value of `noted` at the time.
-    /// Their horizons are not logged meanwhile, because a restart would load the dropped records.
+    /// Partitions that were reset since the last checkpoint, with `metadataSequence` at the time.
+    /// Their horizons are not logged until the next checkpoint, because a restart would load the
+    /// dropped records.
     private var resets: [Partition: UInt64] = [:]
     /// The latest timestamp that was logged.
     private var loggedClock = HybridClock(rawValue: 0)
     /// Flushes whose replies wait for a checkpoint.
     private var flushes: [(number: UInt64, peer: NodeID, noted: UInt64)] = []
-    /// `noted` at the last checkpoint, and whether the replica was complete then.
+    /// `metadataSequence` at the last checkpoint, and whether the replica was complete then.
     private var taken: UInt64 = 0
     private var wasComplete = false
 }
 
 // Loading.
 extension PersistenceState {
-    /// Takes over what an earlier life has left, before the node hears of anybody.
+    /// Loads the segments and checkpoint of a previous boot. Must run before the node contacts any
+    /// peer.
     mutating func restore(
         _ kept: KeptRecords, _ store: inout RecordStore, _ fenceTable: inout FenceTable,
         _ promises: inout Promises, _ context: inout NodeContext
     ) {
         var found = KeptOutcome()
-        // What it writes meanwhile gets files of its own.
+        // Records written during loading go to new files.
         store.succeed(freed: [], next: (kept.segments.map(\.serial).max() ?? 0) + 1)
         let segments = kept.segments.map { segment in
             (segment, dead: DeadRecords(words: kept.marks?.dead[segment.serial] ?? []))
@@ -50,7 +52,8 @@ extension PersistenceState {
         let marks = kept.marks
         isWhole = kept.isWhole && found.damaged.isEmpty
         noted = max(marks?.noted ?? 0, found.notes.map(\.number).max() ?? 0)
-        // What was noted after the marks may rest on records that were not on the disk yet.
+        // After a crash that lost writes, metadata newer than the checkpoint may depend on records
+        // that never reached the disk.
         let later = kept.isWhole ? found.notes.filter { $0.number > marks?.noted ?? 0 } : []
         let notes = (marks?.notes ?? []) + later.sorted { $0.number < $1.number }.map(\.bytes)
         for note in notes.compactMap(Note.init(decoding:)) {
@@ -59,9 +62,11 @@ extension PersistenceState {
         for entry in fenceTable.entries {
             _ = store.purge(entry.partition, behind: entry.mark.stable)
         }
-        // It may have had more room in its earlier life. What has expired it cannot know yet.
+        // The memory limit may be lower than in the previous boot. The time is not known yet, so
+        // nothing is treated as expired.
         _ = store.evict(budget: .max, now: WallTime(milliseconds: .min))
-        // They were right when they came, however far ahead of the time they are now.
+        // The stored timestamps were valid when accepted, however far ahead of the clock they are
+        // now.
         context.clock.follow(found.latest)
         restored = context.clock.latest
         guard !kept.segments.isEmpty else { return }
@@ -69,20 +74,24 @@ extension PersistenceState {
             .info, "records-read",
             [
                 "documents": .count(store.liveKeys), "files": .count(kept.segments.count),
-                "torn": .count(found.torn), "whole": .text(isWhole ? "yes" : "no"),
+                "torn": .count(found.torn), "intact": .text(isWhole ? "yes" : "no"),
             ])
     }
 
-    /// - Parameter isExpected: the machine has ended before all was on the disk.
+    /// Logs a corrupt byte range of a segment file.
+    ///
+    /// - Parameter isExpected: the log was already known to be incomplete, as after a machine
+    ///   crash.
     private func noteDamage(
         _ serial: UInt64, _ range: Range<Int>, isExpected: Bool, _ context: inout NodeContext
     ) {
         let hint =
             isExpected
-            ? "the machine ended before the disk had them; the other owners give them back"
-            : "the other owners give them back; look at this disk"
+            ? "the machine stopped before these records reached the disk; they will be"
+                + " recovered from other replicas"
+            : "the records will be recovered from other replicas; check this disk"
         context.log(
-            isExpected ? .warning : .error, "records-damaged",
+            isExpected ? .warning : .error, "records-corrupt",
             [
                 "file": .text(KeptFile.name(serial)),
                 "offset": .count(KeptFile.headSize + range.lowerBound),
@@ -114,7 +123,8 @@ extension PersistenceState {
 
 // The log.
 extension PersistenceState {
-    /// Appends a metadata record to the log, if there is one. False if the log is full.
+    /// Appends a metadata record to the log, if the store is persistent. Returns false if the log
+    /// is full.
     mutating func append(_ note: Note, to store: inout RecordStore) -> Bool {
         guard store.keeper != nil else { return true }
         noted += 1
@@ -182,7 +192,7 @@ extension PersistenceState {
             dead: store.deadRecords.mapValues(\.words), next: store.nextSerial)
     }
 
-    /// Completes the resets and flushes that the checkpoint taken at `noted` covers.
+    /// Completes the resets and flushes covered by the checkpoint taken at `metadataSequence`.
     mutating func checkpointWasWritten(_ noted: UInt64, _ context: inout NodeContext) {
         resets = resets.filter { $0.value > noted }
         for flush in flushes where flush.noted <= noted {

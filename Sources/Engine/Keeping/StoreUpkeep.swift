@@ -1,23 +1,22 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What the store needs time for: rewriting segments with much dead data, looking for values that
-/// have expired, and making room. It is done in slices of a fraction of a millisecond, so that no
-/// client waits for it.
+/// Schedules the store's background work: compaction, active expiry and eviction. The work runs in
+/// slices of a fraction of a millisecond, so that it does not delay clients.
 struct StoreUpkeep {
-    /// What is left of this round: bytes of segments to clean, records to look at for expiry, and
-    /// bytes of segments that the eviction may look at.
+    /// The work remaining in this cycle: bytes to compact, records to check for expiry, and bytes
+    /// to examine for eviction.
     private var cleaning = 0
     private var expiring = 0
     private var evicting = 0
-    /// Records to look at for expiry in one slice: many only while much is written.
+    /// Number of records to check for expiry per slice. It is large only under heavy write load.
     private var expirySlice = 0
-    /// When the next slice is due; never while nothing is left.
+    /// When the next slice is due; the distant future if this cycle has no work left.
     private(set) var next = Instant.distantFuture
 
     private static let pause = Duration.milliseconds(2)
 
-    /// A new round: called every tenth of a second, which fifty slices fit into.
+    /// Starts a new cycle. Called every 100 ms, which leaves time for 50 slices.
     mutating func begin(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         store.tendSpare()
         prepareEviction(&store, context)
@@ -46,9 +45,10 @@ struct StoreUpkeep {
         next = isOver ? .distantFuture : context.now.instant + Self.pause
     }
 
-    /// Ten times a second: who leads may have changed, and idle times are for catching up.
+    /// Updates the partitions for which this node decides evictions, namely those where it is the
+    /// first reachable owner. Runs every cycle, because reachability changes.
     private func prepareEviction(_ store: inout RecordStore, _ context: borrowing NodeContext) {
-        // With a disk values leave memory, and nobody else needs to know.
+        // Only eviction needs coordination. Spilling values to disk is local to each node.
         guard context.configuration.limits.eviction == .s3fifo, let topology = context.topology
         else { return }
         let owned = topology.partitions(ownedBy: context.id)

@@ -2,9 +2,8 @@ package import GrepvineDistCore
 import GrepvineGossip
 package import GrepvineTransport
 
-/// The gossip keys themselves, and all that is done with them: sealing and opening datagrams, and
-/// the letters in which keyrings travel. It decides nothing: which keys there are is the node's
-/// business, which knows them by name.
+/// Holds the secret gossip keys, and encrypts and decrypts datagrams and keyring envelopes. The
+/// node decides which keys are in the keyring, but knows only their IDs.
 package final class KeyVault {
     private struct Held {
         let key: SecretKey
@@ -19,14 +18,15 @@ package final class KeyVault {
     private let cluster: String
     package private(set) var ring: Keyring
     private var held: [KeyID: Held]
-    /// Keys out of letters, which the node may decide to hold: the last few.
+    /// The most recent keys received in envelopes, kept until the node decides whether to install
+    /// them.
     private var staged: [SecretKey] = []
     private static let mostStaged = 8
-    /// The number of the next sealed thing. It only counts up, so none comes twice under a key
-    /// in this life; and it begins at a random place of 2^95, so none comes again in another.
+    /// The next nonce. It only increases, so it never repeats within a boot; it starts at a random
+    /// 95-bit value, so a collision with another boot is negligible.
     private var nonce: UInt128
 
-    /// - Parameter nonce: random bits, of which 95 are used.
+    /// - Parameter nonce: Random bits, of which the low 95 are used.
     package init(cluster: String, _ content: KeyringContent, nonce: UInt128) {
         self.cluster = cluster
         ring = content.ring
@@ -39,18 +39,20 @@ package final class KeyVault {
         return GossipNonce(nonce)
     }
 
-    /// The ring with its keys.
+    /// The keyring together with its secret keys.
     package var content: KeyringContent {
         guard let content = KeyringContent(ring, ring.keys.compactMap { held[$0]?.key }) else {
-            preconditionFailure("a ring without its keys")
+            preconditionFailure("the keyring lists a key that the vault does not hold")
         }
         return content
     }
 
-    /// Fills in what `GossipEnvelope.seal` left open, under the primary key.
+    /// Encrypts a datagram that the gossip module has laid out for encryption, filling in the
+    /// primary key's ID and a nonce.
     package func seal(_ datagram: [UInt8]) -> [UInt8] {
         guard let layout = SealedLayout(datagram), let primary = held[ring.primary] else {
-            preconditionFailure("\(datagram.count) bytes that cannot be sealed")
+            preconditionFailure("cannot encrypt a datagram of \(datagram.count) bytes: invalid layout or"
+                + " no primary key")
         }
         var datagram = datagram
         var blanks = ByteWriter(capacity: 16)
@@ -61,8 +63,8 @@ package final class KeyVault {
         return datagram
     }
 
-    /// What a datagram that came in means to the node. The name of the key says which to try, so
-    /// a flood of forgeries costs one pass each.
+    /// Converts an incoming datagram into an event, decrypting it if necessary. The datagram names
+    /// its key, so a forgery costs only one decryption attempt.
     package func event(for datagram: [UInt8], from address: Address) -> Event {
         guard GossipEnvelope.format(of: datagram[...]) == .sealed else {
             return .datagram(datagram, from: address)
@@ -84,7 +86,7 @@ package final class KeyVault {
 }
 
 extension KeyVault {
-    /// Does what the node wants; the event to hand back, if any.
+    /// Performs a keyring effect and returns the resulting event, if any.
     package func carryOut(_ effect: KeyringEffect) -> KeyringEvent? {
         switch effect {
         case .openOrder(let letter, let id): return .order(order(in: letter), id)
@@ -128,8 +130,8 @@ extension KeyVault {
         staged = (staged.filter { !keys.contains($0) } + keys).suffix(Self.mostStaged)
     }
 
-    /// Exactly the keys of the ring are held from now on. A key that is missing would be a ring
-    /// that nobody sent: it is not taken.
+    /// Replaces the held keys with exactly those of `new`. Does nothing if one of them is neither
+    /// held nor staged.
     private func become(_ new: Keyring) {
         var next: [KeyID: Held] = [:]
         for id in new.keys {

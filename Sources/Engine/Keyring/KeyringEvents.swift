@@ -1,21 +1,22 @@
 package import GrepvineDistCore
 
-/// What the edge, which holds the keys, has done for the node.
+/// The result of a `KeyringEffect`, reported to the node by the runtime, which holds the secret
+/// keys.
 package enum KeyringEvent {
-    /// An operator's letter; nil when no key of this node opens it.
+    /// An operator's keyring change; nil if no key of this node decrypts it.
     case order(KeyringChange?, RequestID)
-    /// A peer's letter; its keys are at hand. Nil when none opens it.
+    /// A peer's keyring, whose secret keys are now staged in the vault; nil if decryption failed.
     case offered(Keyring?, from: NodeID, request: UInt64)
-    /// This node's ring in a letter for a peer.
+    /// This node's keyring, encrypted for sending to a peer.
     case sealed([UInt8], to: NodeID, request: UInt64)
 }
 
-/// What the node wants of the keys, which only the edge holds.
+/// A request from the node to the runtime's `KeyVault`, for operations that need the secret keys.
 package enum KeyringEffect {
     case openOrder([UInt8], RequestID)
     case openOffer([UInt8], from: NodeID, request: UInt64)
-    /// Put the present ring with its keys into a letter.
+    /// Encrypts the current keyring and its secret keys with the given key.
     case seal(under: KeyID, to: NodeID, request: UInt64)
-    /// From now on hold exactly these keys, on disk, too.
+    /// Makes this the current keyring and persists it.
     case become(Keyring)
 }

@@ -1,14 +1,14 @@
 import GrepvineDistCore
 
-/// `keyringState`: which keys the sender holds. Names only.
+/// Reports the version and key IDs of the sender's keyring, without the secret keys.
 struct KeyringStateMessage: DecodedMessage, Hashable {
     static let kind = PeerKind.keyringState
 
-    /// Nil for a node without keys.
+    /// Nil if the sender has no keys.
     var ring: Keyring?
-    /// Tell me yours.
+    /// Whether the receiver should reply with its own keyring state.
     var wantsReply = false
-    /// This follows an offer: another one would change nothing.
+    /// Whether this message ends the exchange, so that the receiver must not respond with an offer.
     var isFinal = false
 
     func encoded() -> [UInt8] {
@@ -51,7 +51,8 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
     }
 }
 
-/// `keyringOffer`: a ring of keys as a sealed `KeyringLetter`, which only the runtime can open.
+/// Carries a keyring and its secret keys in an encrypted `KeyringEnvelope`, which only the runtime
+/// can decrypt.
 enum KeyringOfferMessage: PeerMessage {
     static let kind = PeerKind.keyringOffer
 

@@ -1,8 +1,9 @@
 import GrepvineDistCore
 
-/// What a node knows about keyrings: its own, those of its peers, and what operators wait for.
+/// Keeps the gossip keyring in sync across the cluster, and serves operators' requests to list or
+/// change it.
 struct Keyrings {
-    /// What a peer said last.
+    /// The keyring state that a peer last reported.
     enum Heard {
         case ring(Keyring)
         case keyless
@@ -13,27 +14,29 @@ struct Keyrings {
         }
     }
 
-    /// An operator's question or change, while peers are asked.
+    /// An operator's list or change request that is waiting for replies from peers.
     struct Query {
         let request: RequestID
-        /// To be made once it is known who holds what; nil for a question.
+        /// The change to apply once the peers have reported their keyrings; nil if only a report
+        /// remains to be sent.
         var change: KeyringChange?
-        /// Peers that have not said enough yet.
+        /// Peers that have not replied yet.
         var waiting: [NodeID]
     }
 
-    /// Changes come from people: more at once than this are refused (W6).
+    /// Maximum number of concurrent operator requests; further ones are rejected (W6).
     static let mostQueries = 16
 
     var ring: Keyring?
-    /// Only ever looked up by key.
+    /// The last reported state of each peer. Never iterated, so its order cannot affect
+    /// determinism.
     var heard: [NodeID: Heard] = [:]
     var queries: [UInt64: Query] = [:]
 }
 
-/// How the cluster's keyring changes (S6). One node makes the change, and offers the new ring to
-/// all others; a node that was away says on its return what it holds, and is offered what it
-/// missed. A ring travels sealed under a key that both ends hold.
+/// Key rotation (S6). One node applies a change and offers the new keyring to all others. A node
+/// that was down reports its keyring when it reconnects and is offered the newer one. Keyrings are
+/// encrypted with a key that both nodes hold.
 extension Keyrings {
     private static var patience: Duration { .milliseconds(1500) }
 
@@ -44,7 +47,7 @@ extension Keyrings {
             return context.reply(.failure(Self.keyless), to: id)
         }
         guard queries.count < Self.mostQueries else {
-            let text = "\(Self.mostQueries) changes of the keyring are under way"
+            let text = "too many keyring requests in progress, the limit is \(Self.mostQueries)"
             return context.reply(.failure(Failure(.overloaded, text)), to: id)
         }
         switch request {
@@ -65,7 +68,8 @@ extension Keyrings {
         }
     }
 
-    /// First everybody is asked what it holds: what may be changed depends on it.
+    /// Requests the keyring state of all reachable peers, which determines whether a change is
+    /// safe.
     private mutating func askAll(_ query: Query, _ context: inout NodeContext) {
         var query = query
         let id = context.nextID()
@@ -84,13 +88,13 @@ extension Keyrings {
         context.timers.add(.keyring(id), due: context.now.instant + Self.patience)
     }
 
-    /// Who has not answered by now is not waited for any longer.
+    /// Continues a request without the peers that have not replied in time.
     mutating func due(_ id: UInt64, _ context: inout NodeContext) {
         guard queries[id] != nil else { return }
         proceed(id, &context)
     }
 
-    /// Everybody has said what it holds: make the change, or report.
+    /// Applies the request's change, or replies with the report, once the wait for peers is over.
     private mutating func proceed(_ id: UInt64, _ context: inout NodeContext) {
         guard let query = queries.removeValue(forKey: id), let ring else {
             return
@@ -118,7 +122,8 @@ extension Keyrings {
         wait(for: query, id, &context)
     }
 
-    /// False when the peer shares no key with this node.
+    /// Offers this node's keyring to a peer that has an older one. Returns false if the peer's
+    /// keyring is unknown, is not older or shares no key with it.
     private mutating func offer(
         to peer: NodeID, _ request: UInt64, _ context: inout NodeContext
     ) -> Bool {
@@ -140,7 +145,8 @@ extension Keyrings {
             ])
     }
 
-    /// A peer's ring; nil when its letter could not be opened. The newer ring wins.
+    /// Installs a peer's keyring if it is newer, and replies with this node's state. `ring` is nil
+    /// if decryption failed.
     private mutating func take(
         _ ring: Keyring?, from peer: NodeID, _ request: UInt64, _ context: inout NodeContext
     ) {
@@ -152,7 +158,7 @@ extension Keyrings {
         _ = context.send(state, request, to: peer)
     }
 
-    /// A peer's ring in a letter, which only the edge can open.
+    /// Passes a peer's encrypted keyring to the runtime for decryption.
     mutating func onKeyringOffer(
         _ letter: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext
@@ -161,7 +167,7 @@ extension Keyrings {
             .keyring(.openOffer(Array(letter.prefix(1024)), from: peer, request: request)))
     }
 
-    /// What a peer holds.
+    /// Records a peer's keyring state, and starts an exchange if either side has a newer keyring.
     mutating func onKeyringState(
         _ message: KeyringStateMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext
@@ -190,23 +196,25 @@ extension Keyrings {
             return
         }
         context.log(
-            .warning, "keyring-locked",
+            .warning, "keyring-no-common-key",
             [
                 "peer": .text(context.name(of: peer)),
                 "reason": .text(
-                    "it holds \(theirs.keys.map(\.description)) and this node"
-                        + " \(mine.keys.map(\.description)); neither can tell the other its keys"),
+                    "the peer has keys \(theirs.keys.map(\.description)) and this node"
+                        + " has \(mine.keys.map(\.description)); keyrings cannot be exchanged"
+                        + " without a common key"),
             ])
     }
 
-    /// A connection to a peer stands: both say what they hold.
+    /// Sends this node's keyring state to a newly connected peer, and an offer if the peer is known
+    /// to be behind.
     mutating func tell(to peer: NodeID, _ context: inout NodeContext) {
         guard ring != nil else { return }
         _ = context.send(KeyringStateMessage(ring), context.nextID(), to: peer)
         _ = offer(to: peer, context.nextID(), &context)
     }
 
-    /// Nobody waits for a peer that cannot be reached.
+    /// Stops waiting for replies from a disconnected peer.
     mutating func lost(_ peer: NodeID, _ context: inout NodeContext) {
         for id in queries.keys.sorted()
         where queries[id]?.waiting.contains(peer) == true {
@@ -216,9 +224,10 @@ extension Keyrings {
     }
 }
 
-/// What operators are told.
+/// Reports and errors for operators.
 extension Keyrings {
-    /// Members, or before there are any all nodes in sight, that are not known to hold the ring.
+    /// Names of the members that are unreachable or not known to have this keyring. Before a
+    /// cluster forms, all peers count as members.
     private func unconfirmed(_ ring: Keyring, _ context: borrowing NodeContext) -> [String] {
         context.peers.all.filter { peer in
             (context.topology == nil || context.topology?.member(peer.id) != nil)
@@ -260,27 +269,28 @@ extension Keyrings {
     private static var unauthorized: Failure {
         Failure(
             .unauthorized,
-            "the change is sealed with a key that this node does not hold, or for another cluster;"
+            "the keyring change is encrypted with an unknown key or for another cluster;"
                 + " nothing was changed")
     }
 
     private static func failure(_ refusal: KeyringRefusal) -> Failure {
         switch refusal {
         case .changedMeanwhile:
-            Failure(.conflict, "the keyring was changed meanwhile; list it and try again")
+            Failure(.conflict, "the keyring was changed concurrently; list it and try again")
         case .full:
             Failure(
                 .badRequest,
-                "the keyring holds \(Keyring.capacity) keys already, the most; remove one first")
-        case .noSuchKey(let key): Failure(.badRequest, "the keyring holds no key \(key)")
+                "the keyring is full, the limit is \(Keyring.capacity) keys; remove one first")
+        case .noSuchKey(let key): Failure(.badRequest, "key \(key) is not in the keyring")
         case .isPrimary(let key):
             Failure(
-                .badRequest, "key \(key) seals what the cluster sends; use another one first")
+                .badRequest, "cannot remove the primary key \(key); make another key primary first")
         case .unconfirmed(let names):
             Failure(
                 .unavailable,
-                "\(names.joined(separator: ", ")) did not confirm the keyring as it is and would be"
-                    + " cut off; nothing was changed (--force does it all the same)")
+                "\(names.joined(separator: ", ")) did not confirm the current keyring and"
+                    + " could be locked out of gossip (override with --force); nothing was"
+                    + " changed")
         }
     }
 }

@@ -1,29 +1,32 @@
 package import GrepvineDistCore
 
-/// Live keys of the cluster: how many, or some of them.
+/// The result of a keyspace query: a count of live keys (DBSIZE) or a page of keys (SCAN).
 package struct KeysPage: Hashable, Sendable {
     package var count: UInt64 = 0
     package var keys: [Key] = []
-    /// Where the next page begins, as the store of who sends it says; for a client as `ScanCursor`
-    /// does. 0 after the last.
+    /// Where the next page starts; 0 after the last page. Between nodes it is a key hash in the
+    /// sender's store, and in replies to clients a `ScanCursor`.
     package var cursor: UInt64 = 0
 
-    /// From an owner that lacks keys, because it recovers: ask another one.
+    /// The reply of an owner that is recovering or may have missed writes; the coordinator must try
+    /// another owner.
     package static let refusal = KeysPage(count: .max)
 }
 
-/// `keys`: count the live keys of partitions, or list a page of one.
+/// Requests the number of live keys in a set of partitions, or a page of one partition's keys.
 struct KeysMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.keys
 
     enum Question: Equatable {
         case count(PartitionSet)
-        /// From a cursor, which names the partition, about so many.
+        /// Lists about `limit` keys from `cursor`, which also identifies the partition. `kind`
+        /// filters by value type.
         case page(cursor: UInt64, limit: UInt32, kind: UInt8? = nil)
     }
 
     var question: Question
-    /// An owner that may have missed writes answers as well, because nobody knows more.
+    /// Whether an owner that may have missed writes should reply anyway. Set when no up-to-date
+    /// owner is available.
     var takesGaps = false
 
     private static let takesGaps: UInt8 = 0x80

@@ -2,45 +2,50 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineStorage
 
-/// Questions about which keys there are, spread over the nodes that serve them: DBSIZE and SCAN.
+/// Coordinates DBSIZE and SCAN across the cluster.
 package struct KeyQueries {
+    /// A DBSIZE or SCAN request that is waiting for replies from peers.
     struct Query {
         let request: RequestID
-        /// Nodes that have not answered.
+        /// Nodes that have not replied yet.
         var waiting: [NodeID]
-        /// The one that a page is of.
+        /// The partition being scanned; nil for a count.
         var partition: Partition?
         var page = KeysPage()
-        /// What a client asked for; nil for a count.
+        /// The client's SCAN arguments; nil for a count.
         var asked: PageQuestion?
         var attempt: Attempt
     }
 
-    /// A client wants a page of keys.
+    /// The arguments of a SCAN.
     struct PageQuestion {
-        /// As clients know it; 0 begins.
+        /// The client's cursor; 0 starts a new scan.
         var cursor: UInt64
-        /// About how many keys.
+        /// Approximate number of keys to return.
         var limit: Int
         /// The type of value that the keys must have; nil for any.
         var kind: UInt8?
     }
 
-    /// Whom a question went to in vain, and what those can say who are asked next.
+    /// The owners that a query has tried without success, and how far its requirements have been
+    /// relaxed.
     struct Attempt {
         let deadline: Instant
         /// Owners that are recovering, or may have missed writes.
         var behind: Set<NodeID> = []
-        /// Owners that did not answer in time.
+        /// Owners that did not reply in time.
         var silent: Set<NodeID> = []
-        /// Nobody has everything: whoever has most of it is to tell what there is.
+        /// Set when no up-to-date owner is left, so that owners that may have missed writes are
+        /// accepted.
         var takesGaps = false
-        /// All have been asked. Those that gave no answer have until the deadline.
+        /// Set when all owners have been tried. Unresponsive ones are retried and get until the
+        /// deadline.
         var isLast = false
 
         init(deadline: Instant) { self.deadline = deadline }
 
-        /// Some partition has no owner left to ask. False when nothing more can be tried.
+        /// Widens the choice of owners after a partition has run out of them: first to stale
+        /// owners, then to unresponsive ones. Returns false if no option is left.
         mutating func relax() -> Bool {
             if !takesGaps {
                 (takesGaps, behind) = (true, [])
@@ -56,9 +61,10 @@ package struct KeyQueries {
     private(set) var table: [UInt64: Query] = [:]
 }
 
-/// DBSIZE and SCAN over the whole cluster: each partition is asked of one owner, this node first.
+/// Each partition is counted or scanned on one owner, preferably this node.
 extension KeyQueries {
-    /// The node that speaks for a partition's keys: this one, or the first that can be reached.
+    /// Chooses the owner to query for a partition: this node if possible, otherwise the first
+    /// reachable owner not yet ruled out.
     private func speaker(
         for partition: Partition, _ attempt: Attempt, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -82,8 +88,9 @@ extension KeyQueries {
         return takesGaps ? state.countsForQuorum : state == .inSync
     }
 
-    /// Clients of Redis Cluster ask every master and put the answers together, so there a node
-    /// tells of the keys that it is shown as the master of.
+    /// Whether this node's DBSIZE and SCAN cover the partition. In cluster mode they cover only the
+    /// partitions of which it is the master, because Redis Cluster clients query every master and
+    /// combine the results.
     private func tellsOf(
         _ partition: Partition, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> Bool {
@@ -135,11 +142,11 @@ extension KeyQueries {
     }
 
     private static func noOwner(of partition: Partition) -> Failure {
-        let text = "partition \(partition) has no owner that can be reached; try again later"
+        let text = "partition \(partition) has no reachable replica; try again later"
         return Failure(.unavailable, text)
     }
 
-    /// A page of keys from where a cursor says; 0 begins.
+    /// Replies with the page of keys that starts at `cursor`; 0 starts a new scan.
     package mutating func scan(
         from cursor: UInt64, limit: Int, kind: UInt8? = nil, _ request: RequestID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -194,7 +201,7 @@ extension KeyQueries {
         Mix.fold(context.nextID(), context.clock.origin)
     }
 
-    /// Where a walk may begin that looks for any key.
+    /// Returns a cursor at a random position, from which to look for a random key.
     package mutating func anyCursor(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
         -> UInt64
     {
@@ -205,7 +212,8 @@ extension KeyQueries {
         return ScanCursor(hash, of: context.id, since: context.bootEpoch).number
     }
 
-    /// The owner in whose order a cursor is a place, if it is still there and can tell.
+    /// The owner whose hash order the cursor refers to, if it is reachable, has not restarted and
+    /// is not ruled out.
     private func holder(
         of cursor: ScanCursor, _ attempt: Attempt, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -224,18 +232,18 @@ extension KeyQueries {
     private static func foreignCursor(_ number: UInt64) -> Failure {
         Failure(
             .badCursor,
-            "cursor \(number) was given by another node: in cluster mode each walks its own keys,"
-                + " so go on there, or begin with 0 here")
+            "cursor \(number) was issued by another node; in cluster mode, continue the"
+                + " scan on that node or restart it with cursor 0")
     }
 
-    /// The next partition that this node tells of.
+    /// The first partition at or after `number` that this node's scans cover.
     private func firstTold(
         from number: Int, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> Partition? {
         Partition.all.dropFirst(number).first { tellsOf($0, context, replica) }
     }
 
-    /// The cursor behind a partition.
+    /// The cursor for the start of the next covered partition; 0 if there is none.
     private func cursor(
         after partition: Partition, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -252,7 +260,8 @@ extension KeyQueries {
             context.effects.append(.keys(query.page, query.request))
         } else {
             table[id] = query
-            // What an owner is asked takes it milliseconds, and others know the same.
+            // An owner normally replies within milliseconds, so try another replica after the retry
+            // interval.
             let end = query.attempt.deadline
             let due = context.now.instant + context.timeouts.retry
             context.timers.add(.keys(id), due: query.attempt.isLast ? end : min(due, end))
@@ -264,8 +273,8 @@ extension KeyQueries {
         UInt64(partitions.elements.reduce(0) { $0 + replica.store.liveKeys(in: $1) })
     }
 
-    /// Pages of this node's partitions from the cursor on, until there are enough keys or a
-    /// partition of another speaker begins.
+    /// Scans local partitions from `start` until the page is full or the next partition must be
+    /// scanned on another node.
     private func keys(
         from start: UInt64, _ asked: PageQuestion, _ attempt: Attempt,
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
@@ -290,7 +299,8 @@ extension KeyQueries {
         return page
     }
 
-    /// Gives back where the partition goes on; nil at its end.
+    /// Adds live keys of one partition to the page. Returns the hash at which to resume, or nil at
+    /// the end of the partition.
     private func addKeys(
         from start: UInt64, in partition: Partition, limit: Int, kind: UInt8?,
         to page: inout KeysPage, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
@@ -330,7 +340,7 @@ extension KeyQueries {
         _ = context.send(page, id, to: peer)
     }
 
-    /// One partition only: the asker decides who speaks for the next.
+    /// Scans a single partition for a peer, which chooses the owner for the next partition itself.
     private func keysForPeer(
         from cursor: UInt64, limit: Int, kind: UInt8?, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -367,7 +377,7 @@ extension KeyQueries {
         if query.waiting.isEmpty { finish(id, &context) }
     }
 
-    /// For a client, of what a peer says about a page of a partition.
+    /// Converts the resume hash in a peer's reply into a client cursor.
     private func cursor(
         _ hash: UInt64, in partition: Partition, of peer: NodeID, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -378,7 +388,7 @@ extension KeyQueries {
         return ScanCursor(hash, of: peer, since: epoch).number
     }
 
-    /// Others are asked what some did not tell.
+    /// Restarts a query with its updated retry state, so that other owners are chosen.
     private mutating func again(
         _ id: UInt64, _ query: Query, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
@@ -391,7 +401,7 @@ extension KeyQueries {
         }
     }
 
-    /// The connection to a node broke: its answers will not come.
+    /// Retries all queries that are waiting for a disconnected peer.
     mutating func failAll(
         at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -402,7 +412,7 @@ extension KeyQueries {
         }
     }
 
-    /// Some gave no answer for a while.
+    /// Retries a query without its unresponsive owners, or fails it if the deadline has passed.
     mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica)
     {
         guard var query = table[id] else { return }
@@ -413,7 +423,7 @@ extension KeyQueries {
         table[id] = nil
         let names = query.waiting.map { context.name(of: $0) }.joined(separator: ", ")
         context.reply(
-            .failure(Failure(.timedOut, "no answer from \(names) about its keys")),
+            .failure(Failure(.timedOut, "timed out waiting for \(names) to count or list keys")),
             to: query.request)
     }
 

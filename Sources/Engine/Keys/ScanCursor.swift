@@ -1,23 +1,24 @@
 import GrepvineDistCore
 
-/// What a SCAN goes on with, below 2⁵³ because some clients keep numbers as floating point.
+/// A SCAN cursor. Its value is below 2⁵³ because some clients store numbers as doubles.
 ///
-/// Each owner has its keys in an order of its own, another one after each start. So a cursor names
-/// a partition, whose order it means, and a place there. When that order is gone, the partition
-/// begins anew: keys may come twice, and none is left out.
+/// Each owner orders keys by its own hash, which changes with every boot. The cursor therefore
+/// holds a partition, an ID of that order and a position in it. If the order is no longer
+/// available, the partition is scanned from its start: keys may be returned twice, but none is
+/// skipped.
 struct ScanCursor: Hashable {
     let partition: Partition
-    /// Hashed from who has the order, and since which start.
+    /// Identifies the key order: a hash of the owner's node ID and boot epoch.
     let order: UInt64
-    /// The upper bits of the place; 0 is the start in every order.
+    /// The upper bits of the key hash within the partition; 0 is the start in every order.
     let place: UInt64
 
     private static let placeBits: UInt64 = 31
     private static let orderBits: UInt64 = 12
-    /// Bits of a key's hash below the partition.
+    /// Number of bits in a key hash below the partition number.
     private static let hashBits: UInt64 = 54
 
-    /// Nil for what no node ever gave.
+    /// Decodes a client's cursor; nil if the partition is out of range.
     init?(_ number: UInt64) {
         guard number >> (Self.placeBits + Self.orderBits) < Partition.count else { return nil }
         partition = Partition(number: UInt16(number >> (Self.placeBits + Self.orderBits)))
@@ -25,7 +26,8 @@ struct ScanCursor: Hashable {
         place = number & (1 << Self.placeBits - 1)
     }
 
-    /// Before the first hash that was not seen in the order of an owner.
+    /// Creates a cursor at or just before `hash`, the first hash not yet scanned in the owner's
+    /// order.
     init(_ hash: UInt64, of owner: NodeID, since bootEpoch: UInt64) {
         partition = KeyHash(bits: hash).partition
         order = Self.order(of: owner, since: bootEpoch)
@@ -36,13 +38,13 @@ struct ScanCursor: Hashable {
         NodeContext.origin(owner, bootEpoch) >> (64 - orderBits)
     }
 
-    /// What clients are given.
+    /// The cursor as returned to clients.
     var number: UInt64 {
         UInt64(partition.number) << (Self.placeBits + Self.orderBits)
             | order << Self.placeBits | place
     }
 
-    /// Where a store goes on.
+    /// The key hash at which the store resumes the scan.
     var hash: UInt64 {
         Self.start(of: partition) | place << (Self.hashBits - Self.placeBits)
     }

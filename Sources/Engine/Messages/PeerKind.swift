@@ -1,6 +1,7 @@
 import GrepvineTransport
 
-/// What a frame between nodes is. The numbers are the wire; they are never reused.
+/// The type of a message between nodes. The raw values are part of the wire format and are never
+/// reused.
 package enum PeerKind: UInt8, CaseIterable {
     case write = 32
     case writeReply = 33
@@ -8,77 +9,82 @@ package enum PeerKind: UInt8, CaseIterable {
     case readReply = 35
     case topologyPull = 36
     case topology = 37
-    /// Owners compare the digests of partitions that they share.
+    /// Anti-entropy: owners compare the Merkle trees of the partitions that they share.
     case compare = 40
     case compareReply = 41
-    /// One page of the records of a partition.
+    /// Recovery: requests one page of a partition's records.
     case pull = 42
     case pullReply = 43
-    /// What one side holds of partitions that differ, as coded symbols or a list.
+    /// Anti-entropy: summarises the entries of differing partitions, as coded symbols or a list.
     case sketch = 44
     case sketchReply = 45
-    /// Records that one side lacks, and what it is told that it lacks.
+    /// Anti-entropy: requests records that the sender lacks. (`offer` lists records that the
+    /// receiver lacks.)
     case fetch = 46
     case fetchReply = 47
     case grepOpen = 48
     case grepNext = 49
     case grepCancel = 50
     case grepBatch = 51
-    /// Keys that a node serves: how many, or one page of their names.
+    /// DBSIZE and SCAN: requests a key count or one page of keys.
     case keys = 52
     case keysReply = 53
-    /// Which gossip keys a node holds, by name; and a ring of keys, sealed.
+    /// Key rotation: the IDs of a node's gossip keys (`keyringState`), or its encrypted keyring
+    /// (`keyringOffer`).
     case keyringState = 56
     case keyringOffer = 57
-    /// What members say over the stream between them: `StreamMessage`.
+    /// A `GossipStreamMessage`: membership traffic sent over TCP.
     case membership = 58
     case offer = 59
-    /// How far back writes of a coordinator may be under way.
+    /// Requests a coordinator's watermark, the timestamp below which none of its writes is in
+    /// flight.
     case watermark = 60
     case watermarkReply = 61
-    /// A round of the stability fence.
+    /// Tombstone GC: the three steps of a round that advances the purge horizon.
     case prepare = 62
     case prepared = 63
     case settled = 64
-    /// Versions that an owner let go of for room.
+    /// Reports the versions that an owner has evicted.
     case letGo = 65
-    /// An owner seems to have missed writes.
+    /// Notifies an owner that it may have missed writes.
     case behind = 66
-    /// What the wall clock of a member says.
+    /// Requests a member's wall-clock time.
     case clock = 67
     case clockReply = 68
-    /// A read by an operation, and the end of one that writes nothing.
+    /// Paxos phase 1: the prepare request, its rejection, and the release of a promise when nothing
+    /// is written.
     case promise = 69
     case promiseRefused = 70
     case promiseOver = 71
-    /// An operation for the owner that leads those on its key, and the answer to its client.
+    /// Forwards an atomic command to the proposer for its key, which returns the client's reply.
     case operate = 72
     case operateReply = 73
-    /// Forget everything up to a stamp.
+    /// FLUSHALL: deletes all records up to a timestamp.
     case flush = 74
     case flushReply = 75
-    /// A message for the clients that listen, and how many do.
+    /// A Pub/Sub message, and the number of subscribers that received it.
     case publish = 76
     case publishReply = 77
-    /// Many writes, and those of them that an owner has simply taken.
+    /// A batch of fast-path writes, and the IDs of those that the replica accepted.
     case writes = 78
     case written = 79
-    /// Many questions for the version of a key, and the answers.
+    /// A batch of fast-path requests for the versions of keys, and the replies.
     case reads = 80
     case versions = 81
-    /// Who listens to which channels and patterns.
+    /// PUBSUB: requests a node's subscriber counts for channels or patterns.
     case subscribers = 82
     case subscribersReply = 83
-    /// Many questions for the value of a key, and those that there are.
+    /// A batch of fast-path requests for the values of keys, and the values found.
     case gets = 84
     case values = 85
-    /// What became of an operation whose leader was lost.
+    /// Outcome recovery: asks whether a forwarded command was applied before its proposer failed.
     case reclaim = 86
     case reclaimReply = 87
 }
 
 extension PeerKind {
-    /// The type that decodes and handles such a frame. A kind without one does not compile.
+    /// The type that decodes and handles messages of this kind. The exhaustive switch ensures that
+    /// every kind has one.
     var message: any PeerMessage.Type {
         switch self {
         case .write: WriteMessage.self
@@ -136,7 +142,8 @@ extension PeerKind {
         }
     }
 
-    /// Such a frame is part of a read or write, for which mostly a client waits.
+    /// Whether messages of this kind belong to a read or write, for which a client is usually
+    /// waiting.
     var servesClients: Bool {
         switch self {
         case .writes, .written, .reads, .gets, .versions, .values: true

@@ -1,27 +1,30 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// One kind of message between nodes: its number, its bytes, and the part that handles it.
+/// A type of message between nodes, which defines its kind, its decoding and the component that
+/// handles it.
 ///
-/// Most messages are a `DecodedMessage`. Messages that carry records or many keys conform directly,
-/// and are read where they lie in the connection's buffer.
+/// Most messages conform to `DecodedMessage`. Those that carry records or many keys conform
+/// directly and are parsed in place in the connection's buffer.
 protocol PeerMessage {
     static var kind: PeerKind { get }
 
-    /// Decodes a body and hands it to its part. False when the bytes are no such message.
+    /// Decodes the body and passes it to the handling component. Returns false if the body is
+    /// malformed.
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
     ) -> Bool
 }
 
-/// A message that is decoded into a value. A node can send it to itself, too.
+/// A message that is decoded into a value before it is handled. A node can also send such a message
+/// to itself.
 protocol DecodedMessage: PeerMessage {
-    /// Nil when the bytes are no such message.
+    /// Decodes a frame body; nil if it is malformed.
     init?(decoding body: UnsafeRawBufferPointer)
 
     func encoded() -> [UInt8]
 
-    /// Calls the handler of the part that the message is for.
+    /// Passes the message to the component that handles it.
     func deliver(_ envelope: Envelope, to node: inout Node)
 }
 
@@ -35,7 +38,7 @@ extension DecodedMessage {
     }
 }
 
-/// A message without a body: its kind and its envelope say everything.
+/// A message without a body, fully described by its kind and envelope.
 protocol EmptyMessage: DecodedMessage {
     init()
 }
@@ -49,13 +52,13 @@ extension EmptyMessage {
     func encoded() -> [UInt8] { [] }
 }
 
-/// What comes with every message.
+/// The metadata of a received peer message: frame header, sender and deadline.
 struct Envelope {
     let header: FrameHeader
     let sender: NodeID
-    /// When the sender stops waiting for an answer; nil when it did not say.
+    /// When the sender stops waiting for a reply; nil if it set no deadline.
     let deadline: Instant?
 
-    /// The number that the sender gave its question, which the answer repeats.
+    /// The sender's request ID, which the reply echoes.
     var request: UInt64 { header.requestID }
 }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// What went wrong on purpose. Nodes that cannot be told to do that say nothing about it.
+/// Fault-injection metrics, reported only by nodes on which fault injection is enabled.
 extension MetricsReport {
     static func chaos(_ counts: ChaosCounts?, _ report: inout Report) {
         guard let counts else { return }

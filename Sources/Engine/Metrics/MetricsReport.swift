@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineStorage
 
-/// The node's numbers in Prometheus's text format.
+/// Renders a node's metrics in the Prometheus text format.
 package enum MetricsReport {
     package static func text(_ node: borrowing Node) -> String {
         var report = Report()
@@ -22,6 +22,7 @@ package enum MetricsReport {
         return report.text
     }
 
+    /// Accumulates metrics as Prometheus text, adding the prefix `grepvine_` to each name.
     struct Report {
         var text = ""
 
@@ -38,7 +39,7 @@ package enum MetricsReport {
             add(name, "gauge", help, UInt64(max(0, value)))
         }
 
-        /// One sample for each value of a label.
+        /// Writes a metric with one sample for each value of a label.
         mutating func add(
             _ name: String, _ type: String, _ help: String, by label: String,
             _ samples: some Sequence<(String, UInt64)>
@@ -123,7 +124,7 @@ package enum MetricsReport {
             "Bytes of stored data on this node that are currently covered by a grep index.",
             store.searchIndexedBytes)
         report.counter(
-            "cleaner_copied_bytes_total",
+            "compaction_copied_bytes_total",
             "Bytes of live data that compaction on this node copied in order to free old storage "
                 + "blocks.",
             store.copiedBytes)
@@ -213,12 +214,12 @@ package enum MetricsReport {
                 + "protocol.",
             metrics.invalidFrames)
         report.counter(
-            "handshakes_refused_total",
+            "handshakes_rejected_total",
             "Incoming RPC connections this node rejected for a wrong cluster, an incompatible "
                 + "protocol version or a duplicate node id.",
             metrics.handshakesRefused)
         report.counter(
-            "clock_refused_total",
+            "timestamps_rejected_total",
             "Received timestamps that this node rejected as more than 500 ms in the future. An "
                 + "increase indicates clock skew.",
             node.context.clock.refused)
@@ -227,18 +228,18 @@ package enum MetricsReport {
     private static func sealing(_ node: borrowing Node, _ report: inout Report) {
         let gossipGuard = node.gossipGuard
         report.counter(
-            "gossip_opened_total",
+            "gossip_decrypted_total",
             "Encrypted gossip packets that this node decrypted and accepted.",
             gossipGuard.opened)
         report.header(
-            "gossip_turned_away_total", "counter",
-            "Gossip packets rejected by this node's encryption and replay checks, by reason, such "
-                + "as in-clear (unencrypted), no-keys (this node has no key), forged (failed "
-                + "authentication), earlier-life (predates the sender's restart).")
+            "gossip_rejected_total", "counter",
+            "Gossip packets rejected by this node's encryption and replay checks, by"
+                + " reason, such as unencrypted, no-keys (this node has no key), forged (failed"
+                + " authentication), previous-boot (predates the sender's restart).")
         for refusal in SealRefusal.allCases {
             report.text +=
-                "grepvine_gossip_turned_away_total{reason=\"\(refusal.rawValue)\"}"
-                + " \(gossipGuard.count(of: refusal))\n"
+                "grepvine_gossip_rejected_total{reason=\"\(refusal.rawValue)\"}"
+                    + " \(gossipGuard.count(of: refusal))\n"
         }
         report.counter(
             "gossip_notices_total",

@@ -1,10 +1,10 @@
 package import GrepvineDistCore
 
-/// What only the runtime can tell about the process that the node lives in. Zero without one.
+/// Process-level statistics supplied by the runtime. All are zero if the runtime supplies none.
 package struct ProcessFacts: Sendable {
     package var id: Int32 = 0
     package var clientLimit = 0
-    /// Requests in the last whole second.
+    /// Requests in the last full second.
     package var requestsPerSecond: UInt64 = 0
     package var receivedPerSecond: UInt64 = 0
     package var sentPerSecond: UInt64 = 0
@@ -13,24 +13,25 @@ package struct ProcessFacts: Sendable {
     package var bytesSent: UInt64 = 0
     /// Peak resident memory of the process.
     package var mostMemory = 0
-    /// Processor time since the start, in the kernel and outside of it.
+    /// CPU time since the start, in kernel mode and in user mode.
     package var systemSeconds = 0.0
     package var userSeconds = 0.0
 
     package init() {}
 }
 
-/// What a node with a data directory did with its files of records.
+/// Statistics of the write-ahead log files of a node with a data directory.
 package struct DiskMetrics: Sendable {
     package var files: Int
     package var bytes: Int
     package var free: Int
-    /// The largest file so far: when less is free, the next one may find no room.
+    /// Size in bytes of the largest file so far. With less free space than this, creating the next
+    /// file may fail.
     package var largest: Int
     package var written: UInt64
     package var syncs: UInt64
     package var syncTime: Duration
-    /// Why a file found no room, while that is so.
+    /// The error that currently prevents creating a log file; nil if there is none.
     package var refusal: String?
 
     package init(
@@ -48,7 +49,8 @@ package struct DiskMetrics: Sendable {
     }
 }
 
-/// What a node counts about itself since it started. Gauges are read from the state instead.
+/// A node's counters since its start. Most gauges are not stored here but read from the node's
+/// state.
 package struct NodeMetrics: Sendable {
     package var started = WallTime(milliseconds: 0)
     /// Resident memory of the whole process in bytes, as of the last second.
@@ -61,13 +63,13 @@ package struct NodeMetrics: Sendable {
     package var readFailures: UInt64 = 0
     package var restamps: UInt64 = 0
     package var operations: UInt64 = 0
-    /// Rounds of operations that others were ahead of.
+    /// Paxos rounds that were preempted by a higher ballot and had to be retried.
     package var operationDefeats: UInt64 = 0
-    /// Operations whose leader was lost, and of which other owners have told what became.
+    /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
     package var operationsReclaimed: UInt64 = 0
-    /// Promises that were ended because nobody went on with their operation.
+    /// Attempts to release a promise whose proposer had abandoned its round.
     package var promisesEnded: UInt64 = 0
-    /// Programs of other nodes whose keys were written here.
+    /// Transactions of other coordinators whose writes this node completed.
     package var programsFinished: UInt64 = 0
     package var versionsReused: UInt64 = 0
     package var readRepairs: UInt64 = 0
@@ -77,7 +79,8 @@ package struct NodeMetrics: Sendable {
     package var frames: UInt64 = 0
     package var invalidFrames: UInt64 = 0
     package var routesAvoided: UInt64 = 0
-    /// Copies of other owners of what this one knows to be let go of.
+    /// Records received through repair or recovery that were discarded because this node knows them
+    /// to be evicted.
     package var evictedCopies: UInt64 = 0
     package var recordsSynced: UInt64 = 0
     package var syncBytes: UInt64 = 0
@@ -88,11 +91,11 @@ package struct NodeMetrics: Sendable {
     /// Writes of the state file, and syncs of it and of its directory.
     package var stateWrites: UInt64 = 0
     package var stateSyncs: UInt64 = 0
-    /// Nil for a node in memory.
+    /// Nil for a node without a data directory.
     package var disk: DiskMetrics?
-    /// Values that were read from the disk for somebody who waited.
+    /// Cold values that were read from disk while a request waited.
     package var coldReads: UInt64 = 0
-    /// Nil when the node cannot be told to disturb its traffic.
+    /// Nil unless fault injection is enabled.
     package var chaos: ChaosCounts?
     package var connections: UInt64 = 0
     package var openConnections = 0
@@ -111,7 +114,7 @@ package struct NodeMetrics: Sendable {
 }
 
 extension MetricsReport {
-    /// The process itself, under the names that all exporters have for it.
+    /// Writes the build version and the standard Prometheus process metrics.
     static func process(_ metrics: NodeMetrics, _ report: inout Report) {
         report.header(
             "build_info", "gauge", "Version of this node as a label; the value is always 1.")
@@ -164,32 +167,32 @@ extension MetricsReport {
                 + "inside atomic commands (such as INCR) and scripts are not counted.",
             metrics.readFailures)
         report.counter(
-            "write_restamps_total",
+            "write_timestamp_retries_total",
             "Times this node, as coordinator, had to retry a write with a newer timestamp because "
                 + "a replica rejected it as too old.",
             metrics.restamps)
         report.counter(
-            "operations_total",
+            "atomic_commands_total",
             "Atomic commands (such as INCR, HGET, EVAL) executed by this node, including failed "
                 + "ones and those forwarded by other nodes.",
             metrics.operations)
         report.counter(
-            "operation_retries_total",
+            "atomic_command_retries_total",
             "Times an atomic command (such as INCR) or script on this node had to start over "
                 + "because of contention on a key.",
             metrics.operationDefeats)
         report.counter(
-            "operations_reclaimed_total",
+            "atomic_commands_recovered_total",
             "Atomic commands (such as INCR) whose result this node recovered, or that it safely "
                 + "ran again, after losing the node it had forwarded the command to.",
             metrics.operationsReclaimed)
         report.counter(
-            "operations_abandoned_total",
+            "atomic_commands_abandoned_total",
             "Attempts by this node to release a key still reserved for an atomic command (such as "
                 + "INCR) whose coordinator is dead or slow.",
             metrics.promisesEnded)
         report.counter(
-            "programs_finished_total",
+            "transactions_recovered_total",
             "Scripts, transactions and multi-key commands whose writes this node completed "
                 + "because their coordinator was dead or slow.",
             metrics.programsFinished)
@@ -209,7 +212,7 @@ extension MetricsReport {
                 + "first ones were slow.",
             metrics.readHedges)
         report.counter(
-            "read_hedges_spared_total",
+            "read_hedges_denied_total",
             "Slow reads that this node did not hedge (send to an extra replica) because its "
                 + "hedging budget of 5% of reads was used up.",
             metrics.readHedgesSpared)
@@ -249,14 +252,14 @@ extension MetricsReport {
                 + "including failed attempts.",
             metrics.connections)
         report.counter(
-            "connections_refused_total",
+            "connections_rejected_total",
             "Connections this node rejected, or closed to admit newer ones, because it reached "
                 + "--max-connections or the file descriptor limit.",
             metrics.connectionsRefused)
         report.counter(
-            "connections_cut_off_total",
-            "Connections this node closed because the other end stalled for --client-patience or "
-                + "let unread replies exceed the output buffer limit.",
+            "connections_disconnected_total",
+            "Connections this node closed because the other end stalled for"
+                + " --client-timeout or let unread replies exceed the output buffer limit.",
             metrics.connectionsCutOff)
     }
 
@@ -283,7 +286,7 @@ extension MetricsReport {
             "Time this node spent flushing its data files to disk (see --fsync), in microseconds.",
             UInt64(disk.syncTime.wholeNanoseconds / 1000))
         report.gauge(
-            "disk_refuses",
+            "disk_full",
             "1 if this node cannot create a data file (usually a full disk), which makes writes "
                 + "fail, or could not in the last 10 seconds; otherwise 0.",
             disk.refusal == nil ? 0 : 1)

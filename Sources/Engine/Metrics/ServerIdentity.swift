@@ -1,7 +1,7 @@
-/// What the node says that it is.
+/// The version numbers that a node reports to clients and in metrics.
 package enum ServerIdentity {
     package static let version = "0.1.0"
-    /// The Redis whose commands and replies the RESP face follows. From 7.4 on redis-py keeps
-    /// values in its own memory, and counts on hearing of every change at once.
+    /// The Redis version whose commands and replies the Redis front end follows. It stays below
+    /// 7.4, from which redis-py enables client-side caching and expects immediate invalidations.
     package static let redisVersion = "7.2.0"
 }

@@ -1,10 +1,11 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// Reassembly of chunked collections for clients (docs/decisions/0057).
+/// Reassembly of chunked collections for clients (decision 0057).
 extension CollectionRead {
-    /// The reply from this node's own chunks. They are immutable, so no quorum is needed.
-    /// Nil if a chunk is not here or the request has no root: the proposer then has to reply.
+    /// Builds the reply from this node's local chunks, which are immutable and so need no quorum.
+    /// Returns nil if a chunk is missing or the request has no root; the proposer then has to
+    /// reply.
     func reply(localChunk: ([UInt8]) -> [UInt8]?) -> OperationReply? {
         guard let root else { return nil }
         guard let layout = CollectionLayout(root) else { return CollectionPage.invalidRoot }
@@ -12,10 +13,11 @@ extension CollectionRead {
         return layout.page(range, chunk: localChunk)?.reply
     }
 
-    /// The proposer's reply. As with any command, chunks that are not loaded yet are listed in
-    /// `value.wanted`; the reply is then void, and the round is repeated with them.
+    /// Builds the reply on the proposer. As with any command, chunks that are not loaded yet are
+    /// listed in `value.missingChunks`; the reply is then discarded, and the round is evaluated
+    /// again with those chunks.
     ///
-    /// - Parameter value: what the round has read, before any of its commands changed it.
+    /// - Parameter value: The value that the round read, before any of its commands changed it.
     func reply(from value: inout StoredValue?, version: Version) -> OperationReply {
         guard let current = value, current.contentType.hasPieces else {
             return CollectionPage.staleRoot
@@ -24,7 +26,7 @@ extension CollectionRead {
         guard let layout = CollectionLayout(source) else {
             return root == nil ? CollectionPage.staleRoot : CollectionPage.invalidRoot
         }
-        // A root that is returned takes its share of the frame, and may leave none for chunks.
+        // A returned root counts towards the frame's size limit, and may leave no space for chunks.
         let range =
             root == nil
             ? layout.range(from: 0, maxBytes: maxBytes - source.bytes.count, minCount: 0)

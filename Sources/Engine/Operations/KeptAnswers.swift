@@ -1,24 +1,26 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// An operation that a node has handed to the owner that leads those on its key: who wants the
-/// answer, and the number of its frame.
+/// Identifies an atomic command that was forwarded to a proposer: the forwarding node and the
+/// request ID of its frame.
 struct HandedID: Hashable {
     let node: NodeID
     let number: UInt64
 }
 
-/// What operations have answered that other nodes had handed to their leader. Each owner gets it
-/// with the record that they have made, and keeps it for some seconds: whoever has lost the leader
-/// asks the others whether his operation counted, and what it answered (C6, docs/decisions/0047).
+/// A replica's short-lived cache of the replies to forwarded atomic commands (decision 0047).
 ///
-/// Two logs of bytes, one of which is dropped when the other is full. Nothing in them is looked up
-/// before somebody asks.
+/// The proposer sends the replies along with the record that the commands produced. If the proposer
+/// fails, the forwarding node queries the other replicas to learn whether its command was applied
+/// and what it returned (C6).
+///
+/// The cache consists of two append-only byte logs; the older one is dropped when the newer one is
+/// full. The logs are indexed only when a query arrives.
 struct KeptAnswers {
     struct Answer {
-        /// The version of the record that came with the answer.
+        /// The version of the record that the reply was sent with.
         let version: Version
-        /// Nil for one that was too long to be sent to all owners.
+        /// The encoded response; nil if it exceeded `maxReplySize` and was not replicated.
         let response: [UInt8]?
     }
 
@@ -27,34 +29,36 @@ struct KeptAnswers {
         var newest = HybridClock(rawValue: 0)
     }
 
-    /// Bytes in one log.
+    /// Maximum size of one log, in bytes.
     private static let most = 8 << 20
-    /// Maximum size of one answer, in bytes.
+    /// Maximum size of one cached reply, in bytes.
     static let longest = 64 << 10
 
     private let span: Duration
     private var recent = Log()
     private var earlier = Log()
-    /// Since when `recent` is filled.
+    /// When the `recent` log was started.
     private var began = Instant.start
-    /// Answers that came with versions up to this one may be gone.
+    /// Replies with versions up to this timestamp may have been dropped.
     private var forgotten = HybridClock(rawValue: .max)
-    /// What `earlier` and the first bytes of `recent` hold, once somebody has asked.
+    /// Index of `previous` and of the first `indexedBytes` of `recent`, built on the first query.
     private var table: [HandedID: Answer]?
     private var tabled = 0
-    /// Operations that their node does anew, and until when writes of theirs may still come.
+    /// Commands that their forwarding node is retrying elsewhere, each with the time until which a
+    /// write from the old proposer may still arrive.
     private var revoked: [HandedID: Instant] = [:]
 
-    /// - Parameter span: how long after its beginning an operation may still write.
+    /// - Parameter retention: How long after its start a command may still write.
     init(span: Duration) { self.span = span }
 
-    /// An earlier life of this owner may have had answers that came with versions up to this one.
+    /// Marks replies with versions up to `start` as possibly lost, because a previous boot of this
+    /// node may have received them.
     mutating func begin(after start: HybridClock) { forgotten = start }
 
-    /// Whether it still has all answers that came with versions above this one.
+    /// Whether the cache still has every reply that it received with a version above `timestamp`.
     func isComplete(after stamp: HybridClock) -> Bool { forgotten <= stamp }
 
-    // MARK: Keeping
+    // MARK: Storing
 
     mutating func keep(_ answers: UnsafeRawBufferPointer, of version: Version, now: Instant) {
         if recent.bytes.count + answers.count > Self.most || began + span < now { turn(now) }
@@ -67,7 +71,7 @@ struct KeptAnswers {
         recent.newest = max(recent.newest, version.clock)
     }
 
-    /// Gives back the memory of what nobody can ask for any more.
+    /// Frees expired revocations, and logs that are too old to be queried.
     mutating func tend(now: Instant) {
         if !revoked.isEmpty { revoked = revoked.filter { $0.value > now } }
         guard began + span < now, !recent.bytes.isEmpty || !earlier.bytes.isEmpty else { return }
@@ -82,7 +86,7 @@ struct KeptAnswers {
         tabled = 0
     }
 
-    // MARK: Asking
+    // MARK: Lookup
 
     mutating func answer(to id: HandedID) -> Answer? {
         if table == nil {
@@ -101,16 +105,17 @@ struct KeptAnswers {
         {
             let version = Version(clock: HybridClock(rawValue: clock), origin: origin)
             for (id, response) in HandedAnswers(answers) {
-                // A leader that others were ahead of has written once more.
+                // A preempted proposer writes again with a higher ballot; keep the latest reply.
                 guard version >= table?[id]?.version ?? .zero else { continue }
                 table?[id] = Answer(version: version, response: response)
             }
         }
     }
 
-    // MARK: Revoking
+    // MARK: Revocation
 
-    /// The operation is done anew: what its leader may still write is refused from now on.
+    /// Revokes a command that may be retried elsewhere. From now on, this replica rejects writes
+    /// from the old proposer that contain the command.
     mutating func revoke(_ id: HandedID, now: Instant) { revoked[id] = now + span }
 
     func isRevoked(_ id: HandedID) -> Bool { !revoked.isEmpty && revoked[id] != nil }
@@ -121,8 +126,11 @@ struct KeptAnswers {
     }
 }
 
-/// Answers as they stand behind the head of a `write`: for each the node (16 bytes), the number of
-/// its frame (8), the length (4) and the response. What is no such list ends it.
+/// Encodes and iterates over the replies to forwarded commands that follow the header of a `write`
+/// message.
+///
+/// Each entry holds the forwarding node (16 bytes), its request ID (8), the response length (4) and
+/// the response. Iteration stops at the first malformed entry.
 struct HandedAnswers: Sequence, IteratorProtocol {
     private var reader: ByteReader
 

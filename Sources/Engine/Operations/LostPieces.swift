@@ -2,24 +2,27 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Pieces whose list is gone: it was deleted, has expired, or a command did not get to the end that
-/// had made them. Each owner looks through its pieces again and again, and the one that leads them
-/// deletes what no list names (docs/decisions/0048).
+/// State of the garbage collector for chunks that no collection references (decision 0048).
+///
+/// A chunk is orphaned when its collection is deleted or expires, or when the command that wrote it
+/// fails. Each replica scans its chunks continuously, and the partition's proposer deletes the
+/// unreferenced ones.
 struct LostPieces {
-    /// All pieces of this owner, those that were looked at longest ago first.
+    /// The keys of all chunks on this replica, least recently checked first.
     var known: [Key] = []
-    /// Some that their lists do not name here, while a majority is asked.
+    /// Chunks that the local copy of their collection does not reference, by collection key. They
+    /// await confirmation by a quorum.
     var suspected: [Key: [Key]] = [:]
     var next = Instant.start
 
     static let interval = Duration.seconds(1)
-    /// So many are looked at in one interval.
+    /// Maximum number of chunks checked per interval.
     private static let most = 500
-    /// Maximum pieces passed over in one interval, counting those already gone: a hash that changes
-    /// all the time leaves thousands a second.
+    /// Maximum number of keys visited per interval, including those of chunks that are already
+    /// deleted. A frequently updated hash leaves thousands of these per second.
     private static let mostGone = 10_000
 
-    /// Takes the pieces that are due to be checked.
+    /// Removes and returns the next chunks to check, dropping those that no longer exist.
     mutating func takeDue(where isThere: (Key) -> Bool) -> [Key] {
         var due: [Key] = []
         var passed = 0
@@ -39,7 +42,7 @@ extension Operations {
         lostPieces.next = context.now.instant + LostPieces.interval
         lostPieces.known += replica.takeNewPieces()
         guard !lostPieces.known.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
-        // What is younger may belong to a command that is under way.
+        // A newer chunk may belong to a command that is still in flight.
         let latest = context.now.wall + (.zero - context.timeouts.operation * 4)
         let due = lostPieces.takeDue { replica.liveVersion(of: $0, Partition(of: $0)) != nil }
         var lists: [Key: Set<[UInt8]>] = [:]
@@ -62,13 +65,15 @@ extension Operations {
             }
         }
         lostPieces.known += left
-        // The list is written once more as it is, so that no write that names them still comes.
+        // Rewrite the collection unchanged, so that no earlier write that references the chunks can
+        // still be applied.
         for list in lostPieces.suspected.keys.sorted() where lines[list] == nil {
             settle(list, asker: .piecesOf(list), &context, &replica)
         }
     }
 
-    /// What a majority holds of a list some pieces of which seem to be lost.
+    /// Deletes the suspected chunks that the collection does not reference, given its value as
+    /// confirmed by a quorum.
     mutating func clear(_ list: Key, holding response: Response, _ context: inout NodeContext) {
         guard let pieces = lostPieces.suspected.removeValue(forKey: list) else { return }
         guard case .operated(let reply, _) = response else {
@@ -84,7 +89,7 @@ extension Operations {
 }
 
 extension LocalReplica {
-    /// The version of a value that this node stores; nil when there is none.
+    /// The version of the locally stored value; nil if the key is absent or deleted.
     fileprivate func liveVersion(of key: Key, _ partition: Partition) -> Version? {
         key.bytes.withUnsafeBytes { bytes in
             let record = store.find(bytes, store.hash(of: bytes, partition: partition))

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `operate`: an operation for the owner that leads the operations on its key.
+/// `forward`: carries an atomic command to the proposer for its key.
 struct OperateMessage: DecodedMessage {
     static let kind = PeerKind.operate
 
@@ -26,7 +26,7 @@ struct OperateMessage: DecodedMessage {
     }
 }
 
-/// `operateReply`: the answer for the operation's client.
+/// `forwardReply`: the proposer's response to a forwarded command, to be relayed to the client.
 struct OperateReplyMessage: DecodedMessage {
     static let kind = PeerKind.operateReply
 
@@ -34,11 +34,11 @@ struct OperateReplyMessage: DecodedMessage {
 
     init(_ response: Response) { self.response = response }
 
-    /// An answer that does not fit a frame becomes a failure.
+    /// Encodes the response, or a `tooLarge` failure if the response does not fit in a frame.
     func encoded() -> [UInt8] {
         let body = response.encoded()
         guard body.count > FrameHeader.longestFrame - FrameHeader.size else { return body }
-        let text = "the answer has \(body.count) bytes, which is too much at once"
+        let text = "reply is \(body.count) bytes, which exceeds the frame size limit"
         return Response.failure(Failure(.tooLarge, cause: text, outcome: .unknown)).encoded()
     }
 
@@ -70,7 +70,8 @@ extension PromiseMessage: PeerMessage {
     }
 }
 
-/// `promiseRefused`: the owner has promised the key to another operation.
+/// `prepareRejected`: the replica rejects a Paxos prepare, because it has promised the key to
+/// another command.
 struct PromiseRefusedMessage: EmptyMessage {
     static let kind = PeerKind.promiseRefused
 
@@ -81,8 +82,8 @@ struct PromiseRefusedMessage: EmptyMessage {
     }
 }
 
-/// `promiseOver`: the operation writes nothing, and the key is free again. The bytes are those of
-/// `promise`.
+/// `promiseRelease`: releases a promise on a replica, because the command will not write. The body
+/// is encoded like that of `prepare`.
 struct PromiseOverMessage: DecodedMessage {
     static let kind = PeerKind.promiseOver
 

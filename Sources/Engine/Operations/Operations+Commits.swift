@@ -1,20 +1,22 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Programs on several keys whose node is gone or slow (docs/decisions/0037): each owner that has
-/// promised something to one asks for its commit record, and does what that says.
+/// Recovery of transactions whose coordinator has failed or is slow (decision 0037). Each replica
+/// that holds an overdue intent reads the transaction's commit record. It applies the writes if the
+/// record exists, and otherwise releases the intent.
 extension Operations {
     mutating func decide(
         _ program: CommitRecord.ID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard decisions[program] == nil else { return }
         decisions[program] = Decision()
-        // Whoever has not written the record by now never will.
+        // Rewriting the key under a higher ballot stops the coordinator from committing if it has
+        // not done so yet.
         settle(program.key, asker: .decision(program), &context, &replica)
     }
 
-    /// The commit record of a program, or that there is none. Without an answer the owner asks
-    /// again when its promise is overdue once more.
+    /// Handles the result of reading a transaction's commit record, which may not exist. If the
+    /// read failed, the replica retries the next time that the intent is overdue.
     mutating func learned(
         _ response: Response, of program: CommitRecord.ID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -33,7 +35,8 @@ extension Operations {
         for record in record.records { context.write(record, for: .decided(program)) }
     }
 
-    /// One of its keys has been written, or could not be.
+    /// Handles the outcome of one write of a recovered transaction. Once all writes have succeeded,
+    /// releases the intents and deletes the commit record.
     mutating func wrote(
         _ outcome: WriteCoordinator.Outcome, of program: CommitRecord.ID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -50,7 +53,8 @@ extension Operations {
         operate(delete, on: program.key, .none, until: deadline, &context, &replica)
     }
 
-    /// All keys of a program of this node are written.
+    /// Deletes the commit record of a transaction coordinated by this node, after all of its keys
+    /// have been written.
     mutating func forget(_ program: CommitRecord.ID, _ context: inout NodeContext) {
         context.write(
             Record(program.key, nil, context.clock.nextBallot(at: context.now.wall)), for: .cleanup)

@@ -2,8 +2,9 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineTransport
 
-/// All nodes hand the operations on a key to the same owner, so that none of them is stopped by
-/// another one. Any owner can take over at once: what it must not do wrong, ballots see to.
+/// Forwarding of atomic commands. All nodes forward the commands for a key to the same replica, the
+/// proposer, so that the commands do not preempt each other. Any replica can become the proposer at
+/// any time; ballots keep concurrent proposers safe.
 extension Operations {
     mutating func operate(
         _ operation: Operation, on key: Key, _ asker: WaitingOperation.Asker,
@@ -29,7 +30,7 @@ extension Operations {
             context.send(message, number, to: leader, deadline: deadline, isDated: true)
         else {
             context.metrics.overloaded += 1
-            let text = "no room for more operations on their way to \(context.name(of: leader))"
+            let text = "too many commands are being forwarded to \(context.name(of: leader))"
             return answer(
                 asker, .failure(Failure(.overloaded, text + "; nothing was written")), &context,
                 &replica)
@@ -41,7 +42,8 @@ extension Operations {
             .handed(number), due: min(deadline, context.now.instant + context.timeouts.retry))
     }
 
-    /// Has a key written once more as it is. The answer is what it holds.
+    /// Rewrites a key with its current value in a Paxos round, which ends older promises on it. The
+    /// requester receives the value.
     mutating func settle(
         _ key: Key, asker: WaitingOperation.Asker, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -50,7 +52,8 @@ extension Operations {
         operate(.settle, on: key, asker, until: deadline, &context, &replica)
     }
 
-    /// The first owner that is there, whole and quick to answer, as far as this node knows.
+    /// Chooses the proposer for a partition: the first reachable owner that is neither recovering
+    /// nor slow, as far as this node knows. Falls back to a recovering owner, then to a slow one.
     func leader(
         of partition: Partition, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> NodeID? {
@@ -71,7 +74,8 @@ extension Operations {
         return best?.id
     }
 
-    /// Another node hands an operation to this one, which leads it whoever else might.
+    /// Handles a command forwarded by another node. This node proposes it even if it would itself
+    /// choose a different proposer.
     mutating func onOperate(
         _ operation: Operation, on key: Key, _ header: FrameHeader, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -80,7 +84,7 @@ extension Operations {
         guard
             isNew(header.requestID, from: peer, within: timeout * 2, now: context.now.instant)
         else { return }
-        // It comes late, and is or may be done elsewhere.
+        // Drop a delayed command that was revoked: it may already have been executed elsewhere.
         let id = HandedID(node: peer, number: header.requestID)
         guard !replica.keptAnswers.isRevoked(id) else { return }
         let span = header.deadline == 0 ? timeout : .milliseconds(Int64(header.deadline))
@@ -91,7 +95,8 @@ extension Operations {
             deadline: context.now.instant + min(left, timeout))
         guard context.isOwner(of: Partition(of: key)) else {
             let failure = Failure(
-                .notOwner, "the node that was asked to do it is no owner; nothing was written",
+                .notOwner, "the command was forwarded to a node that does not own the key;"
+                    + " nothing was written",
                 epoch: context.topology?.epoch)
             _ = context.send(OperateReplyMessage(.failure(failure)), header.requestID, to: peer)
             return
@@ -104,14 +109,14 @@ extension Operations {
         _ replica: inout LocalReplica
     ) {
         guard let handed = self.handed[number], handed.leader == peer else { return }
-        // It has just started or stood still, and will know soon what it needs; or another one
-        // leads by then.
+        // Retry shortly: the proposer has just started or resumed and will be ready soon, or
+        // another replica will have taken over.
         if case .failure(let failure) = response, failure.isDefinite,
             [.notReady, .unavailable, .notOwner].contains(failure.code),
             handed.deadline > context.now.instant + Self.restOfLeader
         {
             self.handed[number]?.isRefused = true
-            // It does not reach the others, and one of those may.
+            // The proposer cannot reach a quorum. Avoid it, since another replica may be able to.
             if failure.code == .unavailable { context.noteSilence(of: peer) }
             return context.goOn(.handed(number), after: Self.restOfLeader)
         }
@@ -119,7 +124,8 @@ extension Operations {
         answer(handed.asker, response, &context, &replica)
     }
 
-    /// The leader has not answered for a while, or the time is over.
+    /// Handles the timer of a forwarded command: fails the command at its deadline, retries it
+    /// after a rejection, or starts outcome recovery if the proposer is silent.
     mutating func handedDue(
         _ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -127,7 +133,7 @@ extension Operations {
         guard handed.deadline > context.now.instant else {
             context.noteSilence(of: handed.leader)
             _ = take(number)
-            let text = "\(context.name(of: handed.leader)) has not answered in time"
+            let text = "timed out waiting for a reply from \(context.name(of: handed.leader))"
             return answer(handed.asker, .failure(Self.perhaps(.timedOut, text)), &context, &replica)
         }
         guard !handed.isRefused else { return doAnew(number, &context, &replica) }
@@ -135,17 +141,18 @@ extension Operations {
         context.timers.add(.handed(number), due: next)
         if handed.inquiry != nil { return ask(number, &context, &replica) }
         context.noteSilence(of: handed.leader)
-        // Members ask one another for the time once a second. One that answers nothing at all is
-        // stopped or cut off; one that is busy, or waits itself, is left alone.
+        // Members exchange clock requests every second, so a proposer that sends nothing at all is
+        // paused or unreachable. A proposer that is only busy or blocked is given more time.
         if context.silence(of: handed.leader) >= context.timeouts.retry * 3 {
             lose(number, &context, &replica)
         }
     }
 
-    /// Before an operation that nothing has been done of is handed on once more.
+    /// Delay before a command that the proposer rejected without applying it is forwarded again.
     private static let restOfLeader = Duration.milliseconds(50)
 
-    /// The connection to an owner broke. What it led is asked of the others.
+    /// Handles a broken connection to `owner`, starting outcome recovery for the commands that were
+    /// forwarded to it.
     mutating func failAll(
         at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

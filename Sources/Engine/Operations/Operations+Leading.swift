@@ -3,9 +3,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Leading the operations on a key: a majority of its owners promises to take nothing older than
-/// what the operation will write, and shows what there is; then the new record goes to all owners
-/// like any write (C1, C2).
+/// The Paxos proposer for atomic commands (decision 0033).
+///
+/// In phase 1 (prepare), a majority of the key's replicas return their record and promise to accept
+/// no version below the ballot. In phase 2 (accept), the new record is sent to all replicas as an
+/// ordinary write whose version is the ballot. No other write can therefore come between a
+/// command's read and its write (C1, C2).
 extension Operations {
     mutating func lead(
         _ waiting: WaitingOperation, on key: Key, _ context: inout NodeContext,
@@ -23,7 +26,8 @@ extension Operations {
         ready.append(key)
     }
 
-    /// A read that was asked for has ended.
+    /// Routes the outcome of a read to the round, transaction or outcome recovery that requested
+    /// it.
     mutating func hasRead(
         _ key: Key, _ purpose: PendingRead.Purpose, _ outcome: ReadCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -37,7 +41,7 @@ extension Operations {
         }
     }
 
-    /// A write that was asked for has ended.
+    /// Routes the outcome of a write to the round or transaction that requested it.
     mutating func hasWritten(
         _ purpose: PendingWrite.Purpose, _ outcome: WriteCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -51,8 +55,9 @@ extension Operations {
         }
     }
 
-    /// Begins the next round on a key if it may. One that ends at once makes its line ready again,
-    /// so that a long line is a loop of the node.
+    /// Starts the next Paxos round for a key, unless a round is in flight or the queue is backing
+    /// off. A round that finishes immediately marks the queue as ready again, so the node drains a
+    /// long queue in a loop, without recursion.
     mutating func startRound(
         on key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -79,10 +84,12 @@ extension Operations {
         context.read(key, under: round.ballot, for: .operation, until: round.deadline)
     }
 
-    /// A longer value is not worked on twice.
+    /// Maximum size in bytes of a value on which `predictsWrite` does a dry run. Evaluating
+    /// commands twice costs too much for larger values.
     private static let longestTrial = 4 << 10
 
-    /// Whether the operations would change what this node holds. A wrong guess costs a round trip.
+    /// Predicts from the local copy whether the batch will change the key, and so needs a promise.
+    /// A wrong prediction costs one round trip.
     private mutating func seemsToChange(
         _ key: Key, by batch: [WaitingOperation], _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -102,7 +109,7 @@ extension Operations {
     private mutating func apply(
         _ batch: [WaitingOperation], on key: Key, to value: inout StoredValue?, _ version: Version,
         _ context: inout NodeContext
-    ) -> (answers: [OperationReply], hasChanged: Bool) {
+    ) -> (replies: [OperationReply], hasChanged: Bool) {
         var command = Operation.Context(
             now: context.now.wall, longestValue: context.limits.value, version: version)
         let before = value
@@ -112,7 +119,7 @@ extension Operations {
         for waiting in batch {
             let operation = waiting.operation
             if let read = CollectionRead(operation) {
-                // It is concurrent with the other commands, so it may take effect before them.
+                // The read is concurrent with the rest of the batch, so it may be ordered first.
                 var source = before
                 answers.append(read.reply(from: &source, version: version))
                 wants.take(from: &source)
@@ -132,13 +139,14 @@ extension Operations {
             wants.take(from: &value)
         }
         guard !wants.undo(&value) else { return (answers, false) }
-        // Its text is written once, to compare it and to store it.
+        // Encode the value once, for both the comparison and the write.
         value?.settle()
         return (answers, value != before)
     }
 
-    /// The read of a round has ended: a majority has shown what there is, and has promised when
-    /// that was asked.
+    /// Continues a round after phase 1: applies the batch to the value that a quorum returned, and
+    /// starts phase 2 if the value changed. A round without a ballot holds no promises, so it
+    /// restarts with a ballot if it has to write.
     mutating func operate(
         on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -173,7 +181,8 @@ extension Operations {
             lines[key]?.mustPromise = true
             return putBack(key)
         }
-        // Their nodes have them done by another owner meanwhile.
+        // The forwarding node may be retrying a revoked command on another replica, so restart the
+        // round without that command.
         guard !round.batch.contains(where: { $0.isRevoked(replica) }) else {
             endPromise(ballot, on: key, &context, &replica)
             return putBack(key)
@@ -181,7 +190,8 @@ extension Operations {
         write(value, instead: before, on: key, under: ballot, &context)
     }
 
-    /// The write of a round has ended.
+    /// Continues a round after phase 2: replies to its commands, or retries them if the round was
+    /// preempted.
     mutating func operate(
         on key: Key, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -191,7 +201,7 @@ extension Operations {
         case .written(let version, _):
             context.deletePieces(round.pieces.dropped, of: key)
             end(key, .operated(.ok, version), &context, &replica)
-        // No quorum has taken it and none ever will: somebody else was there first.
+        // The round was preempted: no quorum has accepted the record, and none ever will.
         case .conflict(_, isDefinite: true):
             endPromise(round.ballot, on: key, &context, &replica)
             rest(key, &context)
@@ -199,7 +209,7 @@ extension Operations {
             endPromise(round.ballot, on: key, &context, &replica)
             handBack(key, &context, &replica)
         case .conflict(let newer, isDefinite: false):
-            let text = "\(newer) was written at the same time"
+            let text = "conflict with a concurrent write (version \(newer))"
             end(
                 key, .failure(Failure(.conflict, cause: text, outcome: .unknown)), &context,
                 &replica)
@@ -207,14 +217,16 @@ extension Operations {
             if shortfall.isDefinite { endPromise(round.ballot, on: key, &context, &replica) }
             var failure = shortfall.failure(naming: { context.name(of: $0) })
             if !shortfall.isDefinite {
-                // A version names what all operations of the round made: no retry of one of them.
+                // Omit the version: it covers the entire batch, so a client cannot use it to retry
+                // one command.
                 failure = Failure(failure.code, cause: failure.cause, outcome: .unknown)
             }
             end(key, .failure(failure), &context, &replica)
         }
     }
 
-    /// Answers all operations of the round, each with its own answer unless the round failed.
+    /// Finishes the round and sends each command its own reply, or the shared failure if the round
+    /// failed.
     mutating func end(
         _ key: Key, _ response: Response, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -239,7 +251,7 @@ extension Operations {
         }
     }
 
-    /// The operations of the round are done before those that came after them.
+    /// Abandons the round and returns its commands to the front of the queue.
     mutating func putBack(_ key: Key) {
         guard let round = lines[key]?.round else { return }
         lines[key]?.round = nil
@@ -247,9 +259,10 @@ extension Operations {
         ready.append(key)
     }
 
-    /// Other owners refuse the record, because nodes that have lost this one have some of the
-    /// operations done anew (C6). All that came from other nodes goes back there, and the rest is
-    /// written without it.
+    /// Rejects all forwarded commands of the round, and retries the local ones after a backoff.
+    ///
+    /// Called when replicas reject the record because a forwarding node has revoked one of its
+    /// commands during outcome recovery (C6).
     private mutating func handBack(
         _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -267,7 +280,7 @@ extension Operations {
         rest(key, &context)
     }
 
-    /// Somebody else writes the key with higher versions: once more, a little later.
+    /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
     private mutating func rest(_ key: Key, _ context: inout NodeContext) {
         guard let defeats = lines[key]?.defeats else { return }
         context.metrics.operationDefeats += 1
@@ -301,7 +314,8 @@ extension Operations {
         }
     }
 
-    /// The answers of operations that were done in one step; a failure is that of all.
+    /// Distributes the replies of a pipelined batch to its requests. If the batch failed, every
+    /// request receives the failure.
     private mutating func reply(
         _ response: Response, toEachOf requests: [RequestID], _ context: inout NodeContext
     ) {
@@ -317,17 +331,19 @@ extension Operations {
     }
 
     private static let tooManyOperations = Failure(
-        .overloaded, "too many operations wait on this node; nothing was written")
-    /// Whoever still waits hands it on again.
+        .overloaded, "too many atomic commands are pending on this node; nothing was written")
+    /// The failure sent by `rejectForwardedCommands`. A node that is still waiting for the command
+    /// forwards it again.
     private static let handedBack = Failure(
-        .notReady, "other owners do it anew; nothing was written here")
+        .notReady, "a command in the same batch is being retried on another replica; nothing was"
+            + " written here")
     static let operationTooLate = Failure(
         .timedOut,
-        "the time was over before the operations ahead of this one were done; nothing was written")
+        "timed out waiting for earlier commands on the same key; nothing was written")
 }
 
 extension WaitingOperation {
-    /// Another node has handed it to this one, and does not wait for it any more.
+    /// Whether the node that forwarded this command has revoked it during outcome recovery.
     fileprivate func isRevoked(_ replica: borrowing LocalReplica) -> Bool {
         guard case .peer(let node, let number) = asker else { return false }
         return replica.keptAnswers.isRevoked(HandedID(node: node, number: number))
@@ -335,7 +351,8 @@ extension WaitingOperation {
 }
 
 extension OperationLine.Round {
-    /// What other nodes will hear, for the owners to keep with the record (C6).
+    /// The encoded replies to the round's forwarded commands. They are sent with the record, and
+    /// replicas cache them for outcome recovery (C6).
     var answersForOwners: [UInt8] {
         guard let ballot else { return [] }
         var list = ByteWriter()
@@ -349,7 +366,8 @@ extension OperationLine.Round {
 }
 
 extension Version {
-    /// What whoever watches the key compares: it has changed when its value has expired.
+    /// The version reported for this record once it has expired. It differs from the live version,
+    /// so that WATCH detects expiry as a change.
     var whenExpired: Version { Version(clock: clock, origin: ~origin) }
 }
 
@@ -360,7 +378,8 @@ extension StoredValue {
 }
 
 extension Record {
-    /// What an operation has made of a key; nil deletes it.
+    /// Creates the record for a command's result, with the ballot as its version. A nil value gives
+    /// a tombstone.
     init(_ key: Key, _ value: StoredValue?, _ ballot: Version) {
         self.init(
             key: key, version: ballot, kind: value == nil ? .tombstone : .value,

@@ -2,23 +2,24 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What a round of operations has to do with the pieces of a long list (docs/decisions/0048), or of
-/// another long collection (docs/decisions/0049).
+/// The chunk reads and writes of one Paxos round on a chunked collection (decisions 0048 and 0049).
 struct PieceWork {
-    /// What it has read of the list, while it waits for pieces.
+    /// The phase 1 result for the main record, saved while the round waits for chunks.
     var outcome: ReadCoordinator.Outcome?
     var texts: [[UInt8]: [UInt8]] = [:]
-    /// Pieces that are read or written.
+    /// Number of chunk reads or writes in flight.
     var open = 0
-    /// The list itself, which is written after its new pieces.
+    /// The collection's main record, which is written after its new chunks.
     var list: Record?
-    /// Names of the pieces that the collection will no longer have.
+    /// Names of the chunks that the new main record no longer references.
     var dropped: [[UInt8]] = []
 }
 
-/// Whoever leads the operations on a list owns its pieces as well, and mostly has them.
+/// Chunk reads and writes of the proposer. Chunks are in the same partition as their collection, so
+/// the proposer usually has local copies.
 extension Operations {
-    /// An operation needs pieces. Then the whole round is done once more.
+    /// Loads the chunks that a command needs, locally or with quorum reads, and then evaluates the
+    /// entire batch again.
     mutating func read(
         _ names: [[UInt8]], of list: Key, _ outcome: ReadCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -70,8 +71,9 @@ extension Operations {
         }
         lines[list]?.round?.pieces.open -= 1
         guard work.open == 1 else { return }
-        // Another writer may have replaced a piece that is gone since the list was read. Only
-        // when the list is the same afterwards has somebody deleted the piece by its own key.
+        // A chunk may be missing because another writer replaced it after the main record was read,
+        // so restart the round. If the main record is then unchanged, the chunk was deleted
+        // directly by its key.
         if lines[list]?.round?.pieces.texts.values.contains([]) == true,
             lines[list]?.lackingPieces != outcome.version
         {
@@ -82,9 +84,10 @@ extension Operations {
         operate(on: list, reading: outcome, &context, &replica)
     }
 
-    /// Writes what operations have made of a key; of a long list the new pieces first.
+    /// Starts phase 2 by writing the round's result. The new chunks of a chunked collection are
+    /// written before its main record.
     ///
-    /// - Parameter old: what the key has held.
+    /// - Parameter old: The value before the round, used to find the chunks that are dropped.
     mutating func write(
         _ value: StoredValue?, instead old: StoredValue?, on key: Key, under ballot: Version,
         _ context: inout NodeContext
@@ -116,11 +119,11 @@ extension Operations {
         switch outcome {
         case .written: break
         case .conflict, .failed:
-            // The list does not name them, so that nothing has happened.
+            // The main record does not reference the new chunks yet, so nothing was applied.
             lines[list]?.round?.pieces.list = nil
             endPromise(ballot, on: list, &context, &replica)
             var failure = Failure(
-                .unavailable, "the list is long, and no majority took a part of it")
+                .unavailable, "no quorum accepted a chunk of the collection")
             if case .failed(let shortfall) = outcome {
                 failure = shortfall.failure(naming: { context.name(of: $0) })
             }
@@ -134,7 +137,7 @@ extension Operations {
 }
 
 extension NodeContext {
-    /// What a key is to hold, as records. That of the key itself comes last, behind new pieces.
+    /// Returns the records that store `value`: any new chunks, followed by the key's main record.
     func records(of key: Key, _ value: StoredValue?, under ballot: Version) -> [Record] {
         let folded = value.flatMap {
             LongList.folded($0, of: key, under: ballot, size: limits.listPiece)

@@ -3,49 +3,51 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// A program under way (C5): its keys are read under promises that nobody takes over meanwhile, and
-/// what it changed is written: all of it or nothing (docs/decisions/0037).
+/// The coordinator's state for a transaction in progress (decision 0037). The transaction reads its
+/// keys under intents, which are Paxos promises that cannot be preempted, and then writes all of
+/// its changes or none.
 struct RunningProgram {
     enum Stage {
-        /// The program's keys are being read, and nothing has changed yet.
+        /// The keys are being read, and nothing has been written yet.
         case reading
-        /// The program's commit record is being written.
+        /// The commit record is being written.
         case deciding
-        /// What it has decided is written, or its only key.
+        /// The keys are being written, after the commit record if one is needed.
         case writing
     }
 
     let request: RequestID
     var program: Program
-    /// When whoever waits is told that it has not succeeded.
+    /// When the transaction stops retrying or blocking and replies to the client.
     let deadline: Instant
     var stage = Stage.reading
-    /// Reads or writes that have not ended.
+    /// Number of reads or writes in flight.
     var open = 0
-    /// What was read so far; nil for a key without a value.
+    /// The values read so far; nil for a key that has no value.
     var values: [Key: StoredValue?] = [:]
     var versions: [Key: Version] = [:]
     var ballots: [Key: Version] = [:]
-    /// What its commit record is known by, once it has ballots.
+    /// The ID of the commit record, assigned together with the first ballots.
     var commit: CommitRecord.ID?
-    /// What it writes.
+    /// The records that the transaction writes.
     var records: [Record] = []
-    /// Why a read or a write failed.
+    /// The failure of a read or write in the current attempt, if any.
     var failure: Failure?
     var reply = OperationReply.null
     var messages: [(channel: [UInt8], payload: [UInt8])] = []
-    /// Whether it writes is not known: it looks first, without promises.
+    /// Whether the keys are read without intents. A blocking command first checks in this way
+    /// whether it has anything to write.
     var onlyLooks: Bool
-    /// How often it has begun anew.
+    /// Number of restarts, after conflicts or while blocked.
     var attempts = 0
-    /// Whether the program is pausing, or was woken before its pause ended.
+    /// Whether the transaction is paused, or has been woken early by a write to one of its keys.
     var rest = Rest.none
-    /// The keys that its client waits for.
+    /// The keys on which a blocking command is waiting.
     var awaited: Set<KeyHash> = []
 
     enum Rest { case none, pausing, called }
 
-    /// True once all keys that it has asked for are read.
+    /// Records the outcome of reading one key. Returns true once no read is outstanding.
     fileprivate mutating func hasRead(_ key: Key, _ outcome: ReadCoordinator.Outcome) -> Bool {
         var (value, version): (StoredValue?, Version) = (nil, .zero)
         switch outcome {
@@ -60,18 +62,18 @@ struct RunningProgram {
         return open == 0
     }
 
-    /// The program has read its keys, and what its client waits for was not there.
+    /// Whether this is a blocking command, such as BLPOP, that has found no data and is waiting.
     var isWaiting: Bool {
         program.patience != nil && onlyLooks && attempts > 0 && stage == .reading
     }
 }
 
 extension Operations {
-    /// So many keys may one program touch.
+    /// Maximum number of keys that one transaction may access.
     private static let mostKeys = 10_000
 
-    /// Does what a client wants done to several keys in one step. The reply comes as `.operated`,
-    /// or the names of keys are asked for by `Effect.names`.
+    /// Starts a transaction. It ends with an `.atomic` response or a failure, or with an effect
+    /// that requests the keys matching a pattern.
     mutating func run(
         _ program: Program, _ request: RequestID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -79,7 +81,7 @@ extension Operations {
         guard context.knowsTime(request) else { return }
         guard programs.count < context.limits.pendingOperations / 16 else {
             context.metrics.overloaded += 1
-            let text = "too many scripts and transactions are under way; nothing was written"
+            let text = "too many scripts and transactions are in progress; nothing was written"
             return context.reply(.failure(Failure(.overloaded, text)), to: request)
         }
         let span = program.patience ?? context.timeouts.operation
@@ -97,7 +99,8 @@ extension Operations {
         guard var run = programs[id] else { return }
         let missing = Set(keys).filter { run.values[$0] == nil }.sorted()
         guard run.values.count + missing.count <= Self.mostKeys else {
-            let text = "a program may touch \(Self.mostKeys) keys; nothing was written"
+            let text = "transaction accesses \(run.values.count + missing.count) keys, the limit"
+                + " is \(Self.mostKeys); nothing was written"
             return end(id, .failure(Failure(.tooLarge, text)), &context, &replica)
         }
         guard !missing.isEmpty else { return goOn(id, &context, &replica) }
@@ -117,7 +120,7 @@ extension Operations {
         }
     }
 
-    /// The read of one of its keys has ended.
+    /// Handles the outcome of reading one of the transaction's keys.
     mutating func run(
         _ id: UInt64, reading key: Key, _ outcome: ReadCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -125,11 +128,12 @@ extension Operations {
         if case .failed(let shortfall) = outcome {
             programs[id]?.failure = shortfall.failure(naming: { context.name(of: $0) })
         }
-        // Changed where it is: a copy of thousands of values for each of them takes seconds.
+        // Mutate in place: copying thousands of values once per key would take seconds.
         if programs[id]?.hasRead(key, outcome) == true { goOn(id, &context, &replica) }
     }
 
-    /// All that it has asked for is there.
+    /// Executes the transaction once all reads have finished. Depending on the result, it then
+    /// reads more keys, blocks, replies or commits.
     private mutating func goOn(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -183,7 +187,8 @@ extension Operations {
             run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
         programs[id] = run
-        // Alone, a node has nobody who could finish anything.
+        // A single record needs no commit record. Neither does a single node, because no peer could
+        // complete the transaction.
         guard run.records.count > 1, !context.isSoleOwner, let commit = run.commit,
             context.configuration.plantedBug != .halfPrograms
         else { return writeRecords(of: id, &context) }
@@ -197,13 +202,14 @@ extension Operations {
         let value = commit.encoded()
         guard value.count <= CommitRecord.longest else {
             let text =
-                "the values that it writes have \(value.count) bytes together, the limit is"
-                + " \(CommitRecord.longest); nothing was written"
+                "transaction writes \(value.count) bytes, the limit is"
+                    + " \(CommitRecord.longest); nothing was written"
             return end(id, .failure(Failure(.tooLarge, text)), &context, &replica)
         }
         programs[id]?.stage = .deciding
         programs[id]?.open = 1
-        // Whoever looks for the record later does so with a higher ballot, and keeps it out.
+        // Recovery reads this key under a higher ballot, so replicas reject this write if recovery
+        // has got there first.
         context.write(
             Record(
                 key: commit.id.key, version: commit.id.ballot, kind: .value,
@@ -221,7 +227,7 @@ extension Operations {
         }
     }
 
-    /// The write of its commit record or of one of its keys has ended.
+    /// Handles the outcome of writing the commit record or one of the transaction's keys.
     mutating func run(
         _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -230,10 +236,10 @@ extension Operations {
         run.open -= 1
         switch outcome {
         case .written: break
-        // Only what deletes everything overtakes what was decided.
+        // Only a flush can supersede a committed write, so this is not a failure.
         case .conflict where run.stage == .writing && run.records.count > 1: break
         case .conflict(_, let isDefinite):
-            let text = "others wrote one of its keys at the same time"
+            let text = "conflict with a concurrent write to one of the transaction's keys"
             run.failure = Failure(
                 .conflict, cause: text, outcome: isDefinite ? .notApplied : .unknown)
         case .failed(let shortfall):
@@ -244,7 +250,8 @@ extension Operations {
         guard let failure = run.failure else {
             guard run.stage == .writing else { return writeRecords(of: id, &context) }
             if run.records.count > 1, let commit = run.commit { forget(commit, &context) }
-            // It has noted that its client asks, and what that waits for was not there.
+            // The blocking command wrote only bookkeeping, such as a new consumer, and found no
+            // data.
             if run.program.patience != nil, run.reply == .null {
                 return wait(id, &context, &replica)
             }
@@ -263,7 +270,8 @@ extension Operations {
             isOver: false, &context, &replica)
     }
 
-    /// Ends the promises for keys that are not written. Writes end those for others.
+    /// Releases the intents on the keys that the transaction does not write, and its commit ID. A
+    /// write releases the intent on its own key.
     private mutating func release(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -277,8 +285,10 @@ extension Operations {
         programs[id]?.commit = nil
     }
 
-    /// - Parameter isOver: nothing of it may still take effect. Otherwise its promises stay, and
-    ///   owners find out what has become of it.
+    /// Removes the transaction and replies to its client.
+    ///
+    /// - Parameter isResolved: False if writes of the transaction may still be applied. Its intents
+    ///   then remain, and the replicas resolve it.
     private mutating func end(
         _ id: UInt64, _ response: Response, isOver: Bool = true, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -294,25 +304,28 @@ extension Operations {
         context.reply(response, to: run.request)
     }
 
-    /// Others were ahead of it, and nothing was written: once more, a little later.
+    /// Restarts a transaction that lost a conflict without writing anything, after a randomised
+    /// exponential backoff. Gives up at the deadline.
     private mutating func beginAnew(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         context.metrics.operationDefeats += 1
         guard let run = programs[id], context.now.instant < run.deadline else {
-            // Its client would have waited no longer, and nothing was taken.
+            // A blocking command has consumed nothing, so it ends like an ordinary timeout.
             if programs[id]?.program.patience != nil {
                 return end(id, .operated(.null, .zero), &context, &replica)
             }
-            let text = "others write the same keys all the time; nothing was written"
+            let text = "timed out retrying after conflicts with concurrent writes; nothing was written"
             return end(id, .failure(Failure(.conflict, text)), &context, &replica)
         }
-        // Far from one another they need longer to see who is ahead.
+        // The backoff is measured in round trips, because distant nodes take longer to resolve a
+        // conflict.
         let longest = UInt64(1) << UInt64(min(run.attempts + 1, 6))
         pause(id, for: context.roundTrip * Int(1 + context.nextID() % longest), &context, &replica)
     }
 
-    /// What a client waits for is not there. It looks again soon.
+    /// Pauses a blocking command that found no data. It polls again within 100 ms, or earlier if
+    /// one of its keys is written.
     private mutating func wait(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -335,8 +348,8 @@ extension Operations {
         replica.watch(also: awaited)
     }
 
-    /// Something has come that clients wait for. Who has waited longest looks at once, when the
-    /// other owners have it as well.
+    /// Wakes the client that has been blocked longest on a key that was just written. The client's
+    /// command runs after one round trip, by when the other replicas should have the write too.
     mutating func onArrival(at key: KeyHash, _ context: inout NodeContext) {
         let first = programs.filter { $1.rest == .pausing && $1.awaited.contains(key) }.keys.min()
         guard let first else { return }
@@ -344,7 +357,7 @@ extension Operations {
         context.goOn(.program(first), after: context.roundTrip)
     }
 
-    /// Nobody waits for the others any more.
+    /// Stops watching the keys on which no client is blocked any more.
     func noteAwaited(_ replica: inout LocalReplica) {
         guard !replica.awaited.isEmpty else { return }
         replica.watch(programs.values.reduce(into: []) { $0.formUnion($1.awaited) })
@@ -383,7 +396,8 @@ extension Operations {
         read(run.program.keys, for: id, &context, &replica)
     }
 
-    /// Ends the programs of a client that has gone. Those that are already writing go on.
+    /// Cancels the transactions of a disconnected client. Transactions that have started to write
+    /// continue.
     mutating func endAll(
         of session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

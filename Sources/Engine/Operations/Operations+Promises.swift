@@ -2,9 +2,9 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// This node as one of the owners that operations ask for promises (C2).
+/// Release of Paxos promises that no write will fulfil (C2). A promise never expires by itself.
 extension Operations {
-    /// The operation writes nothing: its promises end everywhere.
+    /// Releases a ballot's promise on all replicas, because the command will not write.
     mutating func endPromise(
         _ ballot: Version?, on key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -17,8 +17,9 @@ extension Operations {
         replica.releasePromise(ballot, on: key, partition)
     }
 
-    /// Operations that seem to be given up leave promises behind. The owner that leads the key
-    /// writes it once more as it is. What a program had decided is done first.
+    /// Resolves the promises that this replica holds for commands that appear to be abandoned. An
+    /// intent starts transaction recovery. For other promises, the key's proposer rewrites the key
+    /// unchanged.
     mutating func endOldPromises(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard !replica.promises.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
         let old = replica.overduePromises(

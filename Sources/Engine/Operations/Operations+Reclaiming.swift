@@ -3,27 +3,32 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The owner that led an operation is lost or stands still, and nobody has heard what became of it.
-/// The other owners know: each has got the answer with the record, or refuses the record from now
-/// on. So such a node costs clients of other nodes no answer (C6, docs/decisions/0047).
+/// State for determining the outcome of a forwarded command after its proposer has failed or paused
+/// (decision 0047).
+///
+/// Each of the other replicas has either received the reply along with the record, or rejects the
+/// record from now on. Clients of other nodes therefore still get a reply when a proposer fails,
+/// and the command is applied once (C6).
 struct Inquiry {
-    /// The write that the operation was part of, as the first owner has named it that took it.
+    /// The highest version that a replica has reported for the write that contains the command.
     var version: Version?
     var response: [UInt8] = []
     var replies: [NodeID: ReclaimReply] = [:]
-    /// What only some owners had was brought to the others since.
+    /// Whether a quorum read has already been used to repair a record that only some replicas had.
     var hasRead = false
-    /// The owners are asked again after that, and earlier answers say nothing of it.
+    /// The request ID of the current query. It changes after the read repair, so that earlier
+    /// replies are ignored.
     var id: UInt64
 }
 
 extension Operations {
-    /// The connection to the leader broke, or it is silent.
+    /// Starts outcome recovery for a forwarded command, because the proposer is disconnected or
+    /// silent.
     mutating func lose(
         _ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let lost = handed[number], lost.inquiry == nil else { return }
-        // What changes nothing can be asked again.
+        // A command that changes nothing is safe to retry.
         guard lost.operation.mayWrite, !lost.operation.isSettling,
             context.configuration.plantedBug != .repeatedOperations
         else {
@@ -41,8 +46,8 @@ extension Operations {
         ask(number, &context, &replica)
     }
 
-    /// Asks the owners that have said nothing yet. That includes the leader, so that it leaves the
-    /// operation alone if it can; its answer does not count.
+    /// Queries the replicas that have not replied yet. The proposer is included, so that it drops
+    /// the command if it still can, but its reply is not counted.
     mutating func ask(_ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
     {
         guard let lost = handed[number], let inquiry = lost.inquiry else { return }
@@ -69,7 +74,8 @@ extension Operations {
         decide(number, &context, &replica)
     }
 
-    /// An owner that was asked cannot answer any more.
+    /// Counts a disconnected replica as having replied `unknown` to every query that still awaits
+    /// it.
     mutating func failInquiries(
         at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -89,7 +95,7 @@ extension Operations {
         let replies = others.compactMap { inquiry.replies[$0] }
         var takers = 0
         for case .taken(let version, let response) in replies {
-            // A leader that others were ahead of has written once more: the last one counts.
+            // A preempted proposer writes again with a higher ballot; only the latest write counts.
             if version > inquiry.version ?? .zero {
                 (inquiry.version, inquiry.response, takers) = (version, [], 0)
             }
@@ -100,7 +106,8 @@ extension Operations {
         if takers >= Consistency.quorum.required(of: owners.count) {
             return conclude(number, inquiry.response, &context, &replica)
         }
-        // The leader's own store takes the record only after another one has.
+        // A proposer stores the record only after another replica has. If all others reject the
+        // command, it was not applied.
         if !others.isEmpty, replies.filter({ $0 == .refused }).count == others.count {
             return doAnew(number, &context, &replica)
         }
@@ -108,13 +115,15 @@ extension Operations {
         guard inquiry.version != nil, !inquiry.hasRead else {
             return giveUp(number, &context, &replica)
         }
-        // A read brings to a majority what only some have, or finds what was written over it.
+        // A quorum read repairs the record onto a majority, or finds a newer record that superseded
+        // it.
         inquiry.hasRead = true
         handed[number]?.inquiry = inquiry
         context.read(lost.key, under: nil, for: .reclaimed(number), until: lost.deadline)
     }
 
-    /// The read has ended: now a majority of the owners can tell.
+    /// Queries the replicas again after the quorum read, since a majority can now report the
+    /// outcome.
     mutating func hasReadReclaimed(
         _ number: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -127,7 +136,7 @@ extension Operations {
         inquire(number, inquiry, &context, &replica)
     }
 
-    /// Gives the client the reply of a reclaimed operation that has taken effect.
+    /// Sends the client the cached reply of a command that was applied.
     private mutating func conclude(
         _ number: UInt64, _ response: [UInt8], _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -140,7 +149,8 @@ extension Operations {
         answer(lost.asker, response, &context, &replica)
     }
 
-    /// Retries a reclaimed operation that has not taken effect and never will.
+    /// Executes a forwarded command again. The caller knows that the command was not applied and
+    /// never will be, or that it changes nothing.
     mutating func doAnew(
         _ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -156,11 +166,12 @@ extension Operations {
         _ number: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let lost = take(number) else { return }
-        let text = "\(context.name(of: lost.leader)), which did it, does not answer"
+        let text = "\(context.name(of: lost.leader)), to which the command was forwarded, is not"
+            + " responding"
         answer(lost.asker, .failure(Self.perhaps(.unavailable, text)), &context, &replica)
     }
 
-    /// Nobody waits for the leader or for other owners any more.
+    /// Removes and returns a forwarded command, ending any outcome recovery for it.
     mutating func take(_ number: UInt64) -> HandedOperation? {
         guard let lost = handed.removeValue(forKey: number) else { return nil }
         if let id = lost.inquiry?.id { inquiries[id] = nil }

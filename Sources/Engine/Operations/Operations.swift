@@ -1,30 +1,33 @@
 import GrepvineDistCore
 
-/// What a node has to do with operations (C1, C2): as an owner it promises, as the first owner of a
-/// key it leads, and what others lead it hands on.
+/// The component that executes atomic commands and transactions with Paxos (decisions 0033 and
+/// 0037). It proposes the commands for keys whose first owner is this node, forwards the others,
+/// and resolves abandoned promises.
 struct Operations {
     var lines: [Key: OperationLine] = [:]
-    /// Lines whose next round may begin.
+    /// Keys whose queue may be able to start its next round.
     var ready: [Key] = []
-    /// Operations that wait in lines or are under way.
+    /// Number of commands that are queued or in a round on this node.
     var count = 0
-    /// What works on several keys.
+    /// The transactions that this node coordinates, by ID.
     var programs: [UInt64: RunningProgram] = [:]
     var places = CommitPlaces()
-    /// What other nodes' programs had decided and did not write, as far as this node sees to it.
+    /// The abandoned transactions that this node is recovering, by commit record.
     var decisions: [CommitRecord.ID: Decision] = [:]
-    /// Operations that other owners lead, by the number of the frame that took them there.
+    /// Commands forwarded to other proposers, by the request ID of the `forward` message.
     var handed: [UInt64: HandedOperation] = [:]
-    /// The numbers of those whose leader was lost, by that of the question that owners answer.
+    /// Maps the request ID of each outcome query in flight to its entry in `forwarded`.
     var inquiries: [UInt64: UInt64] = [:]
     var lostPieces = LostPieces()
 
-    /// Somebody waits for an operation or a program, and for nothing else.
+    /// Whether any command or transaction is in flight, not counting blocked commands such as
+    /// BLPOP.
     var isAnswering: Bool {
         count > 0 || !handed.isEmpty || programs.values.contains { !$0.isWaiting }
     }
 
-    /// Operations that came from other nodes lately: a frame that comes twice counts once.
+    /// Recently received `forward` messages, remembered so that a duplicated frame is executed only
+    /// once.
     private var received: Set<Source> = []
     private var receivedBefore: Set<Source> = []
     private var forgets = Instant.start
@@ -34,9 +37,9 @@ struct Operations {
         let number: UInt64
     }
 
-    /// False for an operation that has come before.
+    /// Records a forwarded command. Returns false if it is a duplicate.
     ///
-    /// - Parameter span: how long a copy of a frame may be on its way.
+    /// - Parameter window: How long a duplicate of a frame can be delayed.
     mutating func isNew(
         _ number: UInt64, from peer: NodeID, within span: Duration, now: Instant
     ) -> Bool {
@@ -50,13 +53,15 @@ struct Operations {
 
     private var lastTime: (wall: WallTime, microseconds: Int64) = (WallTime(milliseconds: 0), 0)
 
-    /// Tells operations of the same millisecond apart.
+    /// Returns a synthetic microsecond count, up to 999, that orders commands within one
+    /// millisecond.
     mutating func microseconds(at wall: WallTime) -> Int64 {
         lastTime = wall == lastTime.wall ? (wall, min(999, lastTime.microseconds + 1)) : (wall, 0)
         return lastTime.microseconds
     }
 
-    /// Below every write that an operation of this node may still make.
+    /// The lowest ballot in use, which is a lower bound on the timestamps that this node's commands
+    /// and transactions may still write.
     var lowestBallot: HybridClock? {
         let ballots =
             lines.values.compactMap(\.round?.ballot) + programs.values.flatMap(\.ballots.values)
@@ -64,8 +69,8 @@ struct Operations {
     }
 }
 
-/// Numbers for the commit records of running programs. They are used again, so that what deletes
-/// such a record leaves few tombstones.
+/// Allocates the numbers in the keys of commit records. Numbers are reused, so that deleted commit
+/// records leave few tombstones.
 struct CommitPlaces {
     private var free: [UInt32] = []
     private var next: UInt32 = 0
@@ -76,33 +81,36 @@ struct CommitPlaces {
         return next
     }
 
-    /// Only when nothing of the program may still take effect.
+    /// Returns a number to the pool. Call this only when no write of the transaction can still be
+    /// applied.
     mutating func giveBack(_ place: UInt32) { free.append(place) }
 }
 
-/// A program of a node that seems to be gone.
+/// Progress of completing a transaction whose coordinator appears to have failed.
 struct Decision {
-    /// How many of the program's keys have not been written yet.
+    /// Number of the transaction's writes that are still in flight.
     var open = 0
-    /// Some could not be written now.
+    /// Whether a write has failed in this attempt.
     var hasFailed = false
-    /// The value under the key of its commit record.
+    /// The encoded commit record, used to delete it only if it is unchanged.
     var value: [UInt8] = []
 }
 
-/// An operation that waits for its turn at the node that leads those on its key.
+/// An atomic command that is queued on the proposer for its key.
 struct WaitingOperation {
+    /// The recipient of a command's reply.
     enum Asker {
         case client(RequestID)
-        /// Each has asked for one of the operations that are done in one step.
+        /// Pipelined requests that were combined into one command, in order.
         case clients([RequestID])
-        /// The node that handed it on, and the number of its frame.
+        /// The node that forwarded the command, and its request ID.
         case peer(NodeID, UInt64)
-        /// This node, which wants to know what a program has decided.
+        /// This node, which is reading a commit record to recover a transaction.
         case decision(CommitRecord.ID)
-        /// This node, which has found pieces that the list does not seem to have any more.
+        /// This node, which is checking whether a collection still references suspected orphan
+        /// chunks.
         case piecesOf(Key)
-        /// Nobody: a promise is to end.
+        /// No reply is needed, as when a key is rewritten to end a promise.
         case none
     }
 
@@ -111,43 +119,47 @@ struct WaitingOperation {
     let deadline: Instant
 }
 
-/// The operations on one key. Those that have gathered while others were under way are done
-/// together: read once, applied one after the other, written once.
+/// The proposer's queue of atomic commands for one key. Commands that arrive during a Paxos round
+/// are batched into the next: the key is read once, the commands are applied in order, and the
+/// result is written once.
 struct OperationLine {
+    /// One Paxos round for a batch of commands.
     struct Round {
         let batch: [WaitingOperation]
-        /// Nil while it only looks: what nothing changes needs no promise.
+        /// The round's ballot; nil for a read-only round, which needs no promise.
         let ballot: Version?
         var answers: [OperationReply] = []
         var pieces = PieceWork()
         var deadline: Instant { batch.map(\.deadline).max() ?? .start }
     }
 
-    /// So many are done together at most.
+    /// Maximum number of commands in one round.
     static let mostTogether = 256
 
     var waiting: [WaitingOperation] = []
     var round: Round?
-    /// The next round writes, as the one before has seen.
+    /// Whether the next round must use a ballot, because the previous round found that it has to
+    /// write.
     var mustPromise = false
-    /// The version of a long collection of which a round has not found all pieces.
+    /// The version of the chunked collection for which a round last found a chunk missing.
     var lackingPieces: Version?
-    /// Rounds in a row that others were ahead of, and whether the line rests after the last one.
+    /// Number of consecutive rounds that were preempted; it determines the backoff.
     var defeats = 0
     var isResting = false
 }
 
-/// An operation on its way to the owner that leads it.
+/// An atomic command that was forwarded to its proposer and awaits a reply.
 struct HandedOperation {
     let operation: Operation
     let key: Key
     let asker: WaitingOperation.Asker
     let leader: NodeID
     let deadline: Instant
-    /// The newest that this node knew when it sent it: what the leader writes lies above.
+    /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
     let stamp: HybridClock
-    /// Once the leader is lost.
+    /// The state of outcome recovery, set once the proposer is presumed to have failed.
     var inquiry: Inquiry?
-    /// The leader could not do it yet, and has written nothing.
+    /// Whether the proposer rejected the command without applying it, so that it can be forwarded
+    /// again.
     var isRefused = false
 }

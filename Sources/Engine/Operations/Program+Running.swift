@@ -4,7 +4,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 extension Program {
-    /// Keys that it needs for certain, as far as they can be told beforehand.
+    /// The keys that are known before execution: key arguments and watched keys.
     var keys: [Key] {
         let named =
             switch body {
@@ -12,8 +12,8 @@ extension Program {
             case .command(let command): Self.keys(of: command)
             case .script(_, let keys, _): keys.map { Key(Database.prefix(database) + $0) }
             }
-        // Others are refused once something is done with them: scripts may be given no more than
-        // a name.
+        // Keys of invalid length are skipped here and rejected when accessed, because a script may
+        // use a `KEYS` entry only as a string.
         return named.filter { (1...Key.longest).contains($0.bytes.count) } + watched.keys
     }
 
@@ -21,11 +21,11 @@ extension Program {
         Workspace.keyPlaces(of: command).map { Key(command[$0]) }
     }
 
-    /// Runs the program and returns its reply. A command that fails leaves no changes and does not
-    /// undo the others.
+    /// Executes the transaction and returns its reply. A command that fails leaves no changes and
+    /// does not roll back the other commands.
     ///
-    /// - Parameter guess: what keys may hold that a script asks for and that were not read. The
-    ///   script goes on with that, only to tell what else it will ask for.
+    /// - Parameter guess: Supplies provisional values for keys that a script accesses but that have
+    ///   not been read. The script continues with them only to discover which other keys it needs.
     func run(
         in space: inout Workspace, engine: (any ScriptEngine)?, guess: ([Key]) -> [StoredValue?]
     ) -> OperationReply {
@@ -53,7 +53,7 @@ extension Program {
         _ command: [[UInt8]], in space: inout Workspace, _ engine: (any ScriptEngine)?,
         _ assume: @escaping ScriptAssumption
     ) -> OperationReply {
-        // What is about one key changes nothing when it fails.
+        // A single-key command changes nothing when it fails, so it needs no snapshot.
         let before = Workspace.keyPlaces(of: command).count == 1 ? nil : space
         let reply: OperationReply
         if command.count > 2, String(decoding: command[0], as: UTF8.self).lowercased() == "eval",
@@ -74,7 +74,8 @@ extension Program {
     private func assume(_ keys: [Key], _ guesses: [StoredValue?], in space: inout Workspace) {
         var values = space.values
         let (messages, rephrased, context) = (space.messages, space.rephrased, space.context)
-        // Held once, so that it grows where it is.
+        // Drop the other reference to `values`, so that it is mutated in place instead of being
+        // copied.
         space = Workspace([:], context)
         for (key, guess) in zip(keys, guesses) { values[key] = .some(guess) }
         space = Workspace(

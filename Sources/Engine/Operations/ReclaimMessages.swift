@@ -1,16 +1,19 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `reclaim`: the owner that led an operation is lost. Did it count? If not, it is to be refused
-/// from now on. The number of the operation (8 bytes), the newest stamp when it was handed over
-/// (8), the version that another owner has named or zeroes (16), and the key.
+/// `outcomeQuery`: asks a replica whether it accepted a forwarded command whose proposer has
+/// failed. A replica that has not accepted the command rejects it from then on.
+///
+/// The body holds the command's request ID (8 bytes), `forwardedAt` (8), `version` or zeroes (16),
+/// and the key.
 struct ReclaimMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.reclaim
 
     var number: UInt64
-    /// The leader's write lies above it.
+    /// The sender's latest timestamp when it forwarded the command. The proposer's ballot is
+    /// higher.
     var stamp: HybridClock
-    /// The write that the operation was part of, as another owner knows.
+    /// The version of the write that contains the command, if another replica has reported it.
     var version: Version?
     var key: Key
 
@@ -47,16 +50,20 @@ struct ReclaimMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `reclaimReply`: what an owner knows of the operation. A code (8 bytes), and for a write that it
-/// has taken the version (16) and what the operation answered, as far as the owner has that.
+/// `outcomeReply`: a replica's reply to an `OutcomeQuery`.
+///
+/// The body holds a code (8 bytes). For `accepted`, the version (16) follows, and then the
+/// command's response if the replica has it.
 enum ReclaimReply: DecodedMessage, Equatable {
     static let kind = PeerKind.reclaimReply
 
-    /// The owner never took part in the operation, and never will.
+    /// The replica has not accepted a write that contains the command, and never will.
     case refused
-    /// The owner stores the write that the operation was part of, or something newer in its place.
+    /// The replica accepted the write that contains the command. A newer write may have replaced it
+    /// since.
     case taken(Version, response: [UInt8])
-    /// The owner no longer knows: it has restarted, or too much has arrived since.
+    /// The replica does not know the outcome, because it has restarted or has dropped entries from
+    /// its reply cache.
     case unknown
 
     func encoded() -> [UInt8] {

@@ -1,14 +1,14 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `publish`: tell those of your clients that listen to the channel.
+/// Carries a Pub/Sub message to a peer for delivery to its subscribers.
 struct PublishMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.publish
 
     var channel: [UInt8]
     var payload: [UInt8]
 
-    /// The channel behind its length, then the payload.
+    /// Encodes the length-prefixed channel, followed by the payload.
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: channel.count + payload.count + 2)
         body.write(medium: channel)
@@ -34,7 +34,7 @@ struct PublishMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `publishReply`: how many clients were told.
+/// Reply to `PublishMessage` with the number of subscribers that received it.
 struct ListenersMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.publishReply
 

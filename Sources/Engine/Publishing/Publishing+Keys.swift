@@ -2,13 +2,14 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Keyspace notifications: clients that listen to `__keyevent@0__:expired` and its kind hear which
-/// keys were written, deleted or have expired, at whichever node.
+/// Keyspace notifications. Subscribers to channels such as `__keyevent@0__:expired` are notified of
+/// keys written, deleted or expired on any node.
 extension Publishing {
-    /// What a node publishes whose clients want to hear of keys: with a payload when they want to
-    /// hear of those that are written, too.
+    /// Internal channel on which a node announces that it has subscribers to keyspace
+    /// notifications. A non-empty payload requests write events as well as deletions and
+    /// expirations.
     private static let interest = Array("\0keys".utf8)
-    /// How long that counts at the other nodes, and how often it is said again.
+    /// How long peers honour an announcement, and how often it is repeated.
     private static let interestLasts = Duration.seconds(15)
     private static let interestPause = Duration.seconds(5)
 
@@ -31,7 +32,8 @@ extension Publishing {
         publish(subscriptions.askForKeys == .all ? [1] : [], to: Self.interest, nil, &context)
     }
 
-    /// Whether a message is one node's interest in keys, which its clients are not told.
+    /// Records a peer's interest in keyspace notifications. Returns true if the message was such an
+    /// announcement, which is not delivered to clients.
     mutating func isInterest(
         _ message: PublishMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
@@ -49,8 +51,8 @@ extension Publishing {
         return max(subscriptions.askForKeys, others)
     }
 
-    /// Tells what has become of keys since the last time. All owners notice; the first one that
-    /// serves says it.
+    /// Publishes the keyspace events collected since the last call. Every owner collects them, but
+    /// only the partition's master publishes them.
     mutating func tellOfKeys(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         sayInterest(&context)
         guard replica.store.keyEvents.wanted > .none else { return }
@@ -72,8 +74,8 @@ extension Publishing {
 }
 
 extension KeyEvents.Kind {
-    /// What Redis calls it. Which command has written a collection is not known here: it is told as
-    /// the one that begins such a collection.
+    /// The Redis event name. The actual command is not known here, so a write to a collection is
+    /// reported as the command that creates that type.
     fileprivate var name: String {
         switch self {
         case .deleted: "del"

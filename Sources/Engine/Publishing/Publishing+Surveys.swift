@@ -1,23 +1,23 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Who listens to what, at all nodes (PUBSUB).
+/// A PUBSUB subcommand, which is evaluated across all nodes.
 package enum SubscribersQuestion: Hashable, Sendable {
-    /// How many clients listen to each of these channels.
+    /// NUMSUB: the number of subscribers to each of these channels.
     case channels([[UInt8]])
-    /// The channels with clients, only those that a pattern matches unless it is nil.
+    /// CHANNELS: the channels with subscribers that match the pattern; nil matches all.
     case matching([UInt8]?)
-    /// How many patterns clients listen to.
+    /// NUMPAT: the number of patterns with subscribers.
     case patterns
 }
 
-/// `subscribers`: what does a client of mine want to know of yours?
+/// Requests a peer's subscriber counts for a PUBSUB command.
 struct SubscribersMessage: DecodedMessage {
     static let kind = PeerKind.subscribers
 
     var question: SubscribersQuestion
 
-    /// A byte for the question, then the names that belong to it.
+    /// Encodes one byte for the query type, followed by its channel names or pattern.
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 64)
         switch question {
@@ -55,13 +55,13 @@ struct SubscribersMessage: DecodedMessage {
     }
 }
 
-/// `subscribersReply`: channels or patterns, and how many clients listen to each.
+/// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
 struct SubscribersReply: DecodedMessage, Equatable {
     static let kind = PeerKind.subscribersReply
 
     var counts: [[UInt8]: Int]
 
-    /// More names than fit a frame are left out.
+    /// Maximum body size in bytes. Names that do not fit are omitted.
     private static let longest = 16 << 20
 
     func encoded() -> [UInt8] {
@@ -93,7 +93,7 @@ struct SubscribersReply: DecodedMessage, Equatable {
     }
 }
 
-/// A question whose client waits until all nodes have answered.
+/// A PUBSUB command that is waiting for the subscriber counts of other nodes.
 struct SubscribersSurvey {
     let request: RequestID
     let question: SubscribersQuestion
@@ -112,7 +112,7 @@ struct SubscribersSurvey {
         }
     }
 
-    /// The name as clients know it.
+    /// The channel name as a reply, without the internal shard prefix.
     private static func reply(_ channel: [UInt8]) -> OperationReply {
         let mark = Subscriptions.shardMark
         return .bytes(channel.starts(with: mark) ? Array(channel.dropFirst(mark.count)) : channel)

@@ -1,28 +1,32 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A message whose publisher waits to hear how many clients were told.
+/// A PUBLISH command that is waiting for the receiver counts of other nodes.
 struct Publication {
     let request: RequestID
     var waiting: Set<NodeID>
-    /// Clients that were told.
+    /// Number of subscribers that have received the message so far.
     var listeners: Int
 }
 
-/// What is published at one node is told to the clients of all. Who is away misses it.
+/// Cluster-wide Pub/Sub: a message published on one node reaches the subscribers on all nodes.
+/// Delivery is at most once; an unreachable node misses the message.
 package struct Publishing {
     package var subscriptions = Subscriptions()
-    /// Messages whose publishers wait until all nodes have told their clients.
+    /// PUBLISH commands that are waiting for peers, by request ID.
     private var publications: [UInt64: Publication] = [:]
     var surveys: [UInt64: SubscribersSurvey] = [:]
     private var nextInvalidation = Instant.start
-    /// When this node says again that its clients want to hear of keys.
+    /// When this node next announces its interest in keyspace notifications.
     var nextInterest = Instant.start
-    /// Until when clients of other nodes want to.
+    /// Until when peers are interested in any keyspace notifications, and in write notifications.
     var othersAskUntil = Instant.start
     var othersAskForAllUntil = Instant.start
 
-    /// - Parameter request: nil when nobody waits to hear how many clients were told.
+    /// Delivers a message to local subscribers and sends it to all reachable members.
+    ///
+    /// - Parameter request: The request that gets the number of receivers; nil if no reply is
+    ///   needed.
     package mutating func publish(
         _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ context: inout NodeContext
     ) {
@@ -43,15 +47,15 @@ package struct Publishing {
         context.timers.add(.publication(number), due: context.now.instant + context.timeouts.retry)
     }
 
-    /// The other members that can hear of something now.
+    /// The other members that are currently reachable.
     func reachable(_ context: borrowing NodeContext) -> [NodeID] {
         (context.topology?.members ?? []).map(\.id).filter {
             $0 != context.id && context.isReachable($0)
         }
     }
 
-    /// No owner remembers who has read what. Clients that keep values are told to forget all of
-    /// them instead, several times a second.
+    /// Tells clients that use client-side caching to flush their whole cache, every 200 ms. Nodes
+    /// do not track which keys a client has read.
     mutating func invalidateCaches(_ context: inout NodeContext) {
         guard !subscriptions.trackers.isEmpty, nextInvalidation <= context.now.instant else {
             return
@@ -91,7 +95,8 @@ package struct Publishing {
         if publications[number]?.waiting.isEmpty == true { due(number, &context) }
     }
 
-    /// All have answered, or those that have not are not waited for.
+    /// Replies to a pending PUBLISH or PUBSUB command, once all peers have replied or the timer has
+    /// fired.
     mutating func due(_ number: UInt64, _ context: inout NodeContext) {
         if let survey = surveys.removeValue(forKey: number) {
             for peer in survey.waiting.sorted() { context.noteSilence(of: peer) }

@@ -2,39 +2,42 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What was published, for one client that has subscribed to the channel or to a pattern.
+/// A Pub/Sub message for one client that has subscribed to its channel or to a matching pattern.
 package struct PublishedMessage: Hashable, Sendable {
     package var channel: [UInt8]
     package var pattern: [UInt8]?
-    /// Nil tells who keeps values in its own memory (CLIENT TRACKING) to forget all of them.
+    /// The message; nil in a client-side caching invalidation (CLIENT TRACKING), which tells the
+    /// client to flush its cache.
     package var payload: [UInt8]?
 
     package static let invalidation = PublishedMessage(
         channel: Array("__redis__:invalidate".utf8), payload: nil)
 }
 
-/// Which clients of this node want to hear what is published. Messages are told once, to those who
-/// listen, and kept nowhere.
+/// The Pub/Sub subscriptions of this node's clients. Messages are delivered to current subscribers
+/// and never stored.
 package struct Subscriptions {
     package enum Kind {
         case channel, pattern
-        /// SSUBSCRIBE: channels that only SPUBLISH reaches, and no pattern.
+        /// A shard channel (SSUBSCRIBE), which receives only SPUBLISH messages and matches no
+        /// pattern.
         case shard
     }
 
-    /// Stands before the name of a channel of the kind `shard`, at all nodes.
+    /// Internal prefix that distinguishes shard channels from ordinary channels, on all nodes.
     package static let shardMark = Array("\0shard:".utf8)
 
-    /// A client that wants more is refused.
+    /// Maximum number of subscriptions per client.
     package static let mostPerClient = 10_000
 
     private var channels: [[UInt8]: Set<UInt64>] = [:]
     private var patterns: [[UInt8]: Set<UInt64>] = [:]
-    /// Clients that keep values in their own memory, and which connection hears of it.
+    /// Maps each client that uses client-side caching to the connection that receives its
+    /// invalidations.
     package var trackers: [UInt64: UInt64] = [:]
     private var clients: [UInt64: [Kind: Set<[UInt8]>]] = [:]
-    /// Subscriptions to what becomes of keys, and those of them that are not only about keys that
-    /// go.
+    /// The number of subscriptions to keyspace notifications, and how many of them need write
+    /// events as well as deletions and expirations.
     private var aboutKeys = 0
     private var aboutWrites = 0
 
@@ -47,10 +50,10 @@ package struct Subscriptions {
         return !text.hasSuffix(":expired") && !text.hasSuffix(":del")
     }
 
-    /// What its clients want to hear of keys.
+    /// The keyspace events that this node's subscribers need.
     var askForKeys: KeyEvents.Wanted { aboutWrites > 0 ? .all : aboutKeys > 0 ? .gone : .none }
 
-    /// How many channels and patterns a client has.
+    /// The total number of a client's subscriptions.
     package func count(of client: UInt64) -> Int {
         clients[client]?.values.reduce(0) { $0 + $1.count } ?? 0
     }
@@ -109,7 +112,8 @@ package struct Subscriptions {
         if table[name]?.isEmpty == true { table[name] = nil }
     }
 
-    /// Who is to hear of something, and through which pattern; in the order of the clients.
+    /// The recipients of a message on `channel`: direct subscribers first, then pattern subscribers
+    /// with the matching pattern. The order is deterministic.
     func listeners(to channel: [UInt8]) -> [(client: UInt64, pattern: [UInt8]?)] {
         var found: [(client: UInt64, pattern: [UInt8]?)] =
             (channels[channel] ?? []).sorted().map { ($0, nil) }
@@ -121,7 +125,7 @@ package struct Subscriptions {
         return found
     }
 
-    /// What is asked for, and how many clients of this node listen to each.
+    /// The number of local subscribers to each channel or pattern that the query selects.
     func counts(_ question: SubscribersQuestion) -> [[UInt8]: Int] {
         switch question {
         case .channels(let names):

@@ -2,9 +2,10 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Partitions that are copied whole from other owners, because this node lost its memory.
+/// Recovers partitions whose data this node has lost, by copying them in full from the other
+/// owners.
 struct Recovery {
-    /// One partition that is being read from one co-owner.
+    /// A paged copy of one partition from one peer.
     struct Pull {
         var partition: Partition
         var peer: NodeID
@@ -12,25 +13,27 @@ struct Recovery {
         let began: Instant
         var deadline: Instant
         var triesLeft = 4
-        /// Every record so far could be merged.
+        /// Whether every record received so far could be merged.
         var isWhole = true
         /// Hashes of the keys copied so far.
         var names: Set<UInt64> = []
     }
 
+    /// A partition to copy and the peer to copy it from.
     struct Exchange: Hashable {
         var partition: Partition
         var peer: NodeID
     }
 
-    /// When to try again what is left to copy.
+    /// When to retry the partitions that are still recovering.
     var nextRound = Instant.distantFuture
-    /// A write that an earlier life of this node acknowledged may reach its level with owners that
-    /// take it only now, until its coordinator gives it up. What is copied before then is of use,
-    /// but only what is copied afterwards shows that nothing is missing (R5).
+    /// The time by which all operations involving this node's previous boot have ended. Until then,
+    /// a write acknowledged by that boot can still complete by reaching another owner late. Earlier
+    /// copies are kept, but only a copy started after this time proves that nothing is missing (R5,
+    /// decision 0010).
     let settled: Instant
-    /// Whether other owners had lost nothing when they were first heard. Later they may have filled
-    /// one another with what little there was.
+    /// Whether each peer was in sync at its first reply. Later replies do not show whether data
+    /// survived, because peers that all lost their data recover from each other.
     private(set) var firstWords: [NodeID: Bool] = [:]
     private(set) var queue: [Exchange] = []
     private var queued: Set<Exchange> = []
@@ -39,8 +42,8 @@ struct Recovery {
     static let parallelPulls = 8
     static let pageBytes = 256 << 10
 
-    /// - Parameter settled: when nothing is under way any more that an earlier life of this node
-    ///   took part in.
+    /// - Parameter previousBootDeadline: the time by which all operations involving this node's
+    ///   previous boot have ended.
     init(settled: Instant) { self.settled = settled }
 
     mutating func heard(_ peer: NodeID, isWhole: Bool) {
@@ -49,7 +52,8 @@ struct Recovery {
 
     mutating func forgetFirstWords() { firstWords = [:] }
 
-    /// Adds a pull unless it waits already. The queue is bounded by partitions × owners.
+    /// Queues a pull unless it is already queued or running. The queue is bounded by partitions ×
+    /// owners.
     mutating func enqueue(_ partition: Partition, from peer: NodeID) {
         let task = Exchange(partition: partition, peer: peer)
         guard !active.values.contains(where: { $0.partition == partition && $0.peer == peer }),
@@ -58,7 +62,7 @@ struct Recovery {
         queue.append(task)
     }
 
-    /// The next pull to start, when one may.
+    /// Removes and returns the next pull to start, unless the concurrency limit is reached.
     mutating func next() -> Exchange? {
         guard active.count < Self.parallelPulls, !queue.isEmpty else { return nil }
         let task = queue.removeFirst()
@@ -66,12 +70,13 @@ struct Recovery {
         return task
     }
 
-    /// What was read of the partition so far is forgotten, so pages of it show nothing any more.
+    /// Cancels the running pulls of a partition that was reset, because the pages merged so far
+    /// have been dropped.
     mutating func restart(_ partition: Partition) {
         active = active.filter { $0.value.partition != partition }
     }
 
-    /// Forgets everything that waits for or is read from `peer`.
+    /// Removes all queued and running pulls from `peer`.
     mutating func drop(_ peer: NodeID) {
         queue.removeAll { $0.peer == peer }
         queued = Set(queue)
@@ -81,9 +86,11 @@ struct Recovery {
     var waiting: Int { queue.count + active.count }
 }
 
-/// A node that lost its memory copies its partitions from the other owners, page by page (R5).
+/// The recovery protocol: a node that has lost its data pulls each partition from the other owners,
+/// page by page (R5).
 extension Recovery {
-    /// Every answer of this node is worth nothing to read quorums until it has reconciled.
+    /// Starts recovery of all owned partitions. A partition counts towards no quorum until it has
+    /// recovered.
     mutating func start(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard let topology = context.topology else { return }
         replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
@@ -94,16 +101,16 @@ extension Recovery {
         context.events.append(.metadata)
     }
 
-    /// Follows a topology that this node has just adopted.
+    /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
     mutating func adopt(
         _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let isFirst = !replica.partitions.hasTopology
         replica.partitions.adopt(new, as: context.id)
         if isFirst {
-            // The cluster knew another life of this node, whose memory is gone (R5) unless it was
-            // on the disk. Its boot epoch may have been higher, when the wall clock was set back in
-            // between.
+            // The topology names a previous boot of this node, whose data is lost unless it was
+            // persisted (R5). That boot's epoch can be higher than ours if the wall clock was set
+            // back.
             if new.member(context.id)?.bootEpoch != context.bootEpoch {
                 if replica.persistence.isWhole {
                     replica.noteAbsence(context)
@@ -119,7 +126,7 @@ extension Recovery {
     mutating func goOn(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         guard replica.unsynced > 0 else { return }
         nextRound = min(nextRound, context.now.instant + context.configuration.repair.interval)
-        // At the latest when it is worth something.
+        // Try again as soon as a copy can complete the recovery.
         if context.now.instant < settled { context.timers.add(.recovery, due: settled) }
         let linked = context.peers.all.filter(\.isLinked).map(\.id)
         for exchange in replica.partitions.pendingCopies(limit: 4096, isReachable: linked.contains)
@@ -129,7 +136,7 @@ extension Recovery {
         startPulls(&context, replica)
     }
 
-    /// Tries what is left once more.
+    /// Retries the partitions that are still recovering.
     mutating func retry(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         nextRound =
             replica.unsynced > 0
@@ -161,7 +168,8 @@ extension Recovery {
         _ = context.send(message, id, to: pull.peer)
     }
 
-    /// No page came: ask again a few times, then leave it to the next round.
+    /// Requests an overdue page again. After a few attempts the partition is left to the next
+    /// `retry`.
     mutating func pullDue(
         _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -174,7 +182,7 @@ extension Recovery {
         continuePull(pull, context.nextID(), &context, replica)
     }
 
-    /// A co-owner wants a page of a partition.
+    /// Serves one page of a partition to a recovering peer.
     mutating func onPull(
         _ message: PullMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -184,8 +192,8 @@ extension Recovery {
             _ = context.send(.pullReply, request, body, to: peer)
             return
         }
-        // What a program has decided must be here first: who has lost his memory does not know that
-        // others wait for it. He asks again.
+        // Resolve open transactions first: the recovering replica has lost its intents. The peer
+        // retries the request.
         let timeouts = context.timeouts
         if replica.promises.isUndecided(
             message.partition, after: context.now.instant - timeouts.operation * 3,
@@ -207,7 +215,7 @@ extension Recovery {
         var records: [UInt8] = []
         var damaged: [Key] = []
         if replica.store.hasColdValues {
-            // The disk does many at once.
+            // Prefetch the page's cold values, so that the disk reads run in parallel.
             var size = 0
             _ = replica.store.scan(from: message.cursor, in: message.partition) { record in
                 record.fetch()
@@ -239,7 +247,8 @@ extension Recovery {
         return EvictionList(floor: known.floor, entries: known.entries)
     }
 
-    /// A page came. Every record goes through the one door, so a page can be merged twice.
+    /// Merges a received page and requests the next. Merging is idempotent, so duplicate pages are
+    /// harmless.
     mutating func onPullReply(
         _ body: UnsafeRawBufferPointer, _ id: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -249,7 +258,8 @@ extension Recovery {
         else { return }
         active[id] = nil
         if message.status != .notOwner { heard(peer, isWhole: !message.isRecovering) }
-        // What came before this page, or was compared, is not here any more.
+        // The peer's horizon reset the partition, which invalidates earlier pages and the digest
+        // that was compared.
         if replica.learn(message.mark, of: pull.partition, &context) {
             return startPulls(&context, replica)
         }
@@ -278,7 +288,7 @@ extension Recovery {
         startPulls(&context, replica)
     }
 
-    /// The peer has told all that it holds, and tells what it let go of.
+    /// Merges the peer's eviction history, which arrives with the last page.
     private mutating func learnEvictions(
         _ message: PullReplyMessage, _ pull: inout Pull, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -292,7 +302,8 @@ extension Recovery {
             holding: message.status == .page ? pull.names : nil)
     }
 
-    /// Everything that the peer holds of a partition is merged here. `isWhole`: it is in sync.
+    /// Records that all of the peer's records of a partition have been merged. A pull that started
+    /// before `previousBootDeadline` does not count and must be repeated.
     private mutating func copied(
         _ pull: Pull, isWhole: Bool, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -307,7 +318,8 @@ extension Recovery {
         context.events.append(.metadata)
     }
 
-    /// When all owners were started anew, what they held is gone, and somebody should hear of it.
+    /// Logs the end of recovery, as a warning if the data was lost because all owners of an
+    /// in-memory cluster restarted together.
     private mutating func sayRecovered(
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -320,9 +332,9 @@ extension Recovery {
             [
                 "documents": documents,
                 "hint": .text(
-                    "no other owner had kept its data: records live in memory, and all owners were"
-                        + " started anew. Restart nodes one after the other, each when the one"
-                        + " before is ready"),
+                    "no other replica had the data: records are kept only in memory and"
+                        + " all replicas restarted together; restart nodes one at a time and"
+                        + " wait until each is ready"),
             ])
     }
 }

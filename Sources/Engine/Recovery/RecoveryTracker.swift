@@ -1,11 +1,14 @@
 package import GrepvineDistCore
 
-/// Which partitions a node may answer for after it came back with less than it acknowledged (R5).
+/// Tracks which partitions are still recovering after a node restarted without some acknowledged
+/// writes. A recovering partition does not count towards quorums (R5).
 ///
-/// A quorum of W owners acknowledged each write, this node perhaps among them. Having reconciled
-/// with RF − W + 1 other owners it has met one of the rest, so it knows all that was acknowledged.
-/// Owners that are recovering themselves may lack it too: they count only when there are no others.
+/// Each write was acknowledged by W of the RF owners, possibly including this node. Any RF − W + 1
+/// other owners include one that has the write, so reconciling with that many restores every
+/// acknowledged write. Owners that are themselves recovering may lack it too, and count only once
+/// all other owners have been reconciled.
 package struct RecoveryTracker: Sendable {
+    /// An anti-entropy exchange that recovery still needs: one partition with one peer.
     package struct Exchange: Hashable, Sendable {
         package let partition: Partition
         package let peer: NodeID
@@ -13,19 +16,20 @@ package struct RecoveryTracker: Sendable {
 
     package let node: NodeID
     private var topology: Topology
-    /// Per partition who it was reconciled with; nil when in sync or not owned.
+    /// Recovery progress per partition; nil if the partition is in sync or not owned.
     private var done: [Peers?]
-    /// Partitions still recovering.
+    /// Number of partitions that are still recovering.
     package private(set) var remaining = 0
 
-    /// Other owners of one partition, a bit for each place in its owner list.
+    /// The peers that one partition was reconciled with, as bit masks over its owner list.
     private struct Peers {
         var reconciled: UInt64 = 0
-        /// The reconciled owners that were in sync themselves.
+        /// The subset of `reconciled` that was in sync at the time.
         var whole: UInt64 = 0
     }
 
-    /// A node whose memory is whole starts with `isRecovering` false and is in sync at once.
+    /// Pass `isRecovering: false` for a node whose data is intact; all its partitions start in
+    /// sync.
     package init(node: NodeID, topology: Topology, isRecovering: Bool) {
         self.node = node
         self.topology = topology
@@ -34,13 +38,12 @@ package struct RecoveryTracker: Sendable {
         for partition in topology.partitions(ownedBy: node) { set(partition, Peers()) }
     }
 
-    /// Answers from this partition count towards quorums.
+    /// Whether this node's replies for the partition count towards quorums.
     package func isInSync(_ partition: Partition) -> Bool {
         remaining == 0 || done[Int(partition.number)] == nil
     }
 
-    /// Everything that the peer holds of the partition is merged here. `isWhole`: the peer is in
-    /// sync.
+    /// Records that all of the peer's data for the partition has been merged locally.
     package mutating func reconciled(
         _ partition: Partition, with peer: NodeID, isWhole: Bool
     ) {
@@ -52,14 +55,14 @@ package struct RecoveryTracker: Sendable {
         mark(partition, peers)
     }
 
-    /// The partition lost something, so all of it is to be learned again.
+    /// Restarts recovery of a partition that has lost data.
     package mutating func forget(_ partition: Partition) {
         guard topology.isOwner(node, of: partition), needed > 0 else { return }
         set(partition, Peers())
     }
 
-    /// What to do next, by partition and then by preference, at most `limit`. Peers that cannot be
-    /// reached are passed over: any RF − W + 1 others will do.
+    /// Returns up to `limit` exchanges to run next, ordered by partition and then by preference.
+    /// Unreachable peers are skipped, since any RF − W + 1 other owners suffice.
     package func pending(limit: Int, isReachable: (NodeID) -> Bool) -> [Exchange] {
         var exchanges: [Exchange] = []
         for partition in Partition.all {
@@ -68,7 +71,7 @@ package struct RecoveryTracker: Sendable {
             let peers = topology.owners(of: partition).enumerated().filter { place, peer in
                 peer != node && known.whole & 1 << UInt64(place) == 0 && isReachable(peer)
             }
-            // Who was recovering may have recovered since.
+            // Retry peers that were recovering at the last exchange; they may be in sync by now.
             let again = peers.filter { known.reconciled & 1 << UInt64($0.offset) != 0 }
             let first = peers.filter { known.reconciled & 1 << UInt64($0.offset) == 0 }
             let missing = min(needed - known.whole.nonzeroBitCount, limit - exchanges.count)
@@ -79,8 +82,8 @@ package struct RecoveryTracker: Sendable {
         return exchanges
     }
 
-    /// Partitions that are new here have everything to learn; those that went are forgotten; the
-    /// rest keep what they reconciled with owners that stayed.
+    /// Switches to a new topology. Newly owned partitions start recovering, partitions no longer
+    /// owned are dropped, and the rest keep their progress with the owners that remain.
     package mutating func adopt(_ next: Topology) {
         let old = (topology: topology, done: done)
         topology = next
@@ -102,13 +105,14 @@ package struct RecoveryTracker: Sendable {
         }
     }
 
-    /// Other owners to reconcile with: RF − W + 1, as far as there are others.
+    /// Number of other owners to reconcile with: RF − W + 1, capped at the number of other owners.
     private var needed: Int {
         let owners = topology.ownersPerPartition
         return min(owners - Consistency.quorum.needed(of: owners) + 1, owners - 1)
     }
 
-    /// In sync with enough others, or with all that there are: nobody knows more.
+    /// Stores the progress. Recovery of the partition is complete once it has been reconciled with
+    /// enough in-sync peers, or with all peers.
     private mutating func mark(_ partition: Partition, _ peers: Peers) {
         let isDone =
             peers.whole.nonzeroBitCount >= needed

@@ -1,15 +1,16 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `pull`: one page of a partition's records, unless the digests agree by now.
+/// Requests one page of a partition's records for recovery. If the digests match at the first page,
+/// the peer sends no records.
 struct PullMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.pull
 
     var partition: Partition
-    /// 0 for the first page, then what the page before said.
+    /// 0 for the first page; afterwards the `next` cursor of the previous reply.
     var cursor: UInt64
     var digest: PartitionDigest
-    /// Where the sender stands.
+    /// The sender's purge horizon for the partition.
     var mark: FenceMark
 
     func encoded() -> [UInt8] {
@@ -43,8 +44,8 @@ struct PullMessage: DecodedMessage, Equatable {
     }
 }
 
-/// What an owner let go of in one partition: names of keys, each with the stamp up to which it
-/// goes, and the stamp up to which any key may have.
+/// The eviction history of one partition: key hashes, each with the timestamp up to which that key
+/// was evicted, and a floor up to which any key may have been evicted.
 struct EvictionList {
     var floor = HybridClock(rawValue: 0)
     var entries: [(name: UInt64, clock: HybridClock)] = []
@@ -55,12 +56,15 @@ struct EvictionList {
     static let most = 16_384
 }
 
-/// `pullReply`: 56 bytes, then 16 for each eviction of which the sender knows, behind the last page
-/// only, then records in their stored form, back to back. The second word is 1 when another page
-/// follows, and 2 more when the sender is recovering itself.
+/// One page of a partition, in reply to `PullMessage`. The body is a 56-byte header, 16 bytes per
+/// eviction entry (final reply only), and the concatenated records in their storage encoding. In
+/// the header's second word, bit 0 means that another page follows and bit 1 that the sender is
+/// recovering.
 struct PullReplyMessage: PeerMessage {
     static let kind = PeerKind.pullReply
 
+    /// Whether the digests matched, a page of records follows, or the sender does not own the
+    /// partition.
     enum Status: UInt64 {
         case equal = 0
         case page = 1
@@ -68,11 +72,11 @@ struct PullReplyMessage: PeerMessage {
     }
 
     var status: Status
-    /// Where the next page begins; nil after the last.
+    /// The cursor of the next page; nil on the last page.
     var next: UInt64?
-    /// The sender may lack what it acknowledged, too (R5).
+    /// Whether the sender is recovering too, and so may lack writes that it acknowledged (R5).
     var isRecovering: Bool
-    /// Where the sender stands.
+    /// The sender's purge horizon for the partition.
     var mark: FenceMark
     var evictions: EvictionList
 
@@ -105,7 +109,8 @@ struct PullReplyMessage: PeerMessage {
         self.evictions = evictions
     }
 
-    /// The message and the bytes of its records, which are not checked here.
+    /// Decodes the message and returns it with the bytes of its records, which are not validated
+    /// here.
     static func decode(
         _ body: UnsafeRawBufferPointer
     ) -> (message: PullReplyMessage, records: UnsafeRawBufferPointer)? {

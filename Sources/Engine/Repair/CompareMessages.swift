@@ -1,15 +1,18 @@
 import GrepvineDistCore
 
-/// `compare`: hashes of what two owners share, under a salt. The root first; leaves of branches
-/// that differ only when it does, so comparing equal nodes costs one small message (A1).
+/// Carries salted Merkle tree hashes of the partitions that two owners share. The root is sent
+/// first, and leaves only for branches that differ, so replicas in sync exchange one small message
+/// each way (A1).
 struct CompareMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.compare
 
+    /// The level of the tree to compare.
     enum Content: Equatable {
         case root(UInt64)
         case leaves([Leaf])
     }
 
+    /// The salted hash of one partition's digest.
     struct Leaf: Equatable {
         let partition: Partition
         let hash: UInt64
@@ -70,7 +73,8 @@ struct CompareMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `compareReply`: nothing differs; the sender's branches; or the leaves that differ.
+/// Reply to `MerkleCompareMessage`: the roots are equal, the sender's branch hashes if they are
+/// not, or the partitions whose leaves differ.
 enum CompareReplyMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.compareReply
 
@@ -118,7 +122,7 @@ enum CompareReplyMessage: DecodedMessage, Equatable {
 }
 
 extension ByteWriter {
-    /// Two bytes each behind their count.
+    /// Writes a 16-bit count followed by the 16-bit partition numbers.
     mutating func write(_ partitions: [Partition]) {
         write(UInt16(partitions.count))
         for partition in partitions { write(partition.number) }

@@ -1,9 +1,14 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `fetch`: the records behind these entries of the exchange, newest first, with where the sender
-/// stands; or the next page of those asked for before; or nothing more, the exchange is over. Who
-/// was offered them says in the end what came of it.
+/// Controls the record transfer of an anti-entropy exchange.
+///
+/// - `first` requests the records with the given entry IDs, newest first, and carries the sender's
+///   purge horizons.
+/// - `next` requests the next page of those records.
+/// - `done` closes the exchange.
+/// - `ended` reports the result to the initiator after the sender has fetched the records offered
+///   to it.
 enum FetchMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.fetch
 
@@ -12,7 +17,7 @@ enum FetchMessage: DecodedMessage, Equatable {
     case done
     case ended(FetchResult)
 
-    /// Entries that are asked for at a time: half a megabyte of names.
+    /// Maximum number of entries per request, which is 512 KiB of IDs.
     static let most = 65_536
 
     func encoded() -> [UInt8] {
@@ -57,7 +62,7 @@ enum FetchMessage: DecodedMessage, Equatable {
     }
 }
 
-/// What came of records that were fetched.
+/// The result of merging the records fetched in an anti-entropy exchange.
 enum FetchResult: UInt8 {
     /// The records had arrived in the meantime, or cannot be accepted yet.
     case nothing = 0
@@ -65,22 +70,24 @@ enum FetchResult: UInt8 {
     /// The store is full.
     case noRoom = 2
 
-    /// What came of both: when anything was merged, the rest is worth another look.
+    /// Combines two results. `merged` takes precedence, because any progress justifies another
+    /// comparison soon.
     mutating func add(_ other: FetchResult) {
         if other == .merged || self == .nothing { self = other }
     }
 }
 
-/// `fetchReply`: where the sender stands, then records in their stored form, back to back.
+/// Reply to `FetchMessage`: a status and the sender's purge horizons, followed by concatenated
+/// records in their storage encoding.
 struct FetchReplyMessage: PeerMessage {
     static let kind = PeerKind.fetchReply
 
     enum Status: UInt8 {
-        /// Others are left.
+        /// More pages follow.
         case page = 0
-        /// Nothing is left of what was asked for.
+        /// This is the last page of the requested records.
         case last = 1
-        /// The exchange is not known any more.
+        /// The sender no longer has state for the exchange.
         case gone = 2
     }
 
@@ -100,7 +107,8 @@ struct FetchReplyMessage: PeerMessage {
         self.marks = marks
     }
 
-    /// The message and the bytes of its records, which are not checked here.
+    /// Decodes the message and returns it with the bytes of its records, which are not validated
+    /// here.
     static func decode(
         _ body: UnsafeRawBufferPointer
     ) -> (message: FetchReplyMessage, records: UnsafeRawBufferPointer)? {
@@ -122,7 +130,8 @@ struct FetchReplyMessage: PeerMessage {
     }
 }
 
-/// `offer`: entries that the sender has and the receiver lacks, which may fetch them.
+/// Lists the IDs of entries that the sender has and the receiver lacks, so that the receiver can
+/// fetch them.
 struct OfferMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.offer
 

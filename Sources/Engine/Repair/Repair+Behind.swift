@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `behind`: an owner has missed writes of these partitions. Told to itself, and to other owners by
-/// nodes that are none.
+/// Reports that `owner` has missed writes in the given partitions. A coordinator sends it to that
+/// owner and, for partitions that the coordinator does not own, to the other owners.
 struct BehindMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.behind
 
@@ -35,9 +35,11 @@ struct BehindMessage: DecodedMessage, Equatable {
     }
 }
 
-/// A coordinator that does not own a partition cannot compare it: it tells those who can (H1).
+/// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair
+/// it, so it notifies the other owners (H1).
 extension Repair {
-    /// Tells the other owners of what is noted. What nobody can be told of now is kept.
+    /// Sends the entries of `unreportedLag` to the other owners of each partition. Entries that
+    /// could not be sent to any owner are kept for the next call.
     mutating func tellBehind(_ context: inout NodeContext) {
         for behind in untold.keys.sorted() {
             var audience: [NodeID: PartitionSet] = [:]
@@ -61,7 +63,7 @@ extension Repair {
         }
     }
 
-    /// Compares soon while this node may have missed writes.
+    /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
     mutating func catchUp(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard replica.partitions.takeComparison(now: context.now.instant) else { return }
         compareNow(&context)

@@ -2,10 +2,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Two owners compare what they share: one hash over everything, then branches, then leaves, and
-/// what differs once more after a while, so that writes in flight do not count (A1, A2).
+/// Merkle tree comparison of the partitions that two owners share: first the root, then the
+/// branches, then the leaves. Leaves that differ are compared again after a delay, so that writes
+/// in flight are not mistaken for differences (A1, A2).
 extension Repair {
-    /// A connection to a co-owner is there: both may have changed a lot since the last one.
+    /// Schedules an immediate comparison with a peer that has just connected, since either side may
+    /// have changed while disconnected.
     mutating func start(with peer: NodeID, _ context: inout NodeContext) {
         let pace = RepairPace(shortest: context.configuration.repair.interval)
         if pairs[peer] == nil { pairs[peer] = RepairPair(due: .start, pace: pace) }
@@ -17,7 +19,7 @@ extension Repair {
         }
     }
 
-    /// The connection is gone, and everything under way with it.
+    /// Cancels all comparisons and exchanges with a peer that has disconnected.
     mutating func stop(with peer: NodeID) {
         update(peer) { pair in
             pair.stage = .resting
@@ -27,14 +29,15 @@ extension Repair {
         exchanges = exchanges.filter { $0.key.peer != peer }
         fetches = fetches.filter { $0.key.peer != peer }
         sources = sources.filter { $0.key.peer != peer }
-        // Others may have waited for the room that its exchanges took.
+        // Wake the other peers, which may be waiting for the exchange slots that were just freed.
         for other in pairs.keys.sorted() {
             update(other) { if case .reconciling = $0.stage { $0.due = .start } }
         }
     }
 
-    /// An owner missed writes of the partition: the two compare at once, as soon as they can, and
-    /// the partition is reconciled first.
+    /// Records that `owner` may have missed writes in the partition. A comparison with it starts as
+    /// soon as possible, and the partition is reconciled first. If this node does not own the
+    /// partition, its owners are notified instead.
     mutating func markDirty(_ partition: Partition, at owner: NodeID, _ context: inout NodeContext)
     {
         guard owner != context.id else { return }
@@ -54,14 +57,14 @@ extension Repair {
         }
     }
 
-    /// Some owner may lack something of the partition.
+    /// Marks the partition as dirty for all other owners.
     mutating func markDirty(_ partition: Partition, _ context: inout NodeContext) {
         for owner in context.topology?.owners(of: partition) ?? [] {
             markDirty(partition, at: owner, &context)
         }
     }
 
-    /// Compares with every linked co-owner now.
+    /// Schedules an immediate comparison with every connected peer that is idle.
     mutating func compareNow(_ context: inout NodeContext) {
         for peer in context.peers.all.map(\.id) where context.peers[peer]?.isLinked == true {
             update(peer) { pair in
@@ -81,7 +84,7 @@ extension Repair {
         switch pairs[peer]?.stage {
         case .resting: compareRoots(with: peer, &context, replica)
         case .doubting(let partitions): lookAgain(partitions, peer, &context, replica)
-        // No answer came.
+        // The request timed out.
         case .comparing, .lookingAgain: rest(peer, foundEqual: false, &context)
         case .reconciling:
             update(peer) { $0.due = .distantFuture }
@@ -143,7 +146,7 @@ extension Repair {
                 }))
     }
 
-    /// What this node and another one both own.
+    /// Builds the Merkle tree over the partitions that this node shares with `peer`.
     private func tree(
         with peer: NodeID, salt: UInt64, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -155,7 +158,7 @@ extension Repair {
         }
     }
 
-    /// A co-owner compares.
+    /// Replies to a peer's comparison request.
     mutating func onCompare(
         _ message: CompareMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -166,7 +169,7 @@ extension Repair {
         case .root(let hash):
             if hash == tree.root {
                 reply = .equal
-                // It counts for both, so only one of them has to ask.
+                // The result holds for both sides, so this node can skip its own next comparison.
                 foundEqual(peer, tree, &context, &replica)
             } else {
                 reply = .branches((0..<DigestTree.branches).map { tree.branch($0) })
@@ -182,8 +185,8 @@ extension Repair {
         _ = context.send(.compareReply, request, body, to: peer)
     }
 
-    /// Both have found that they differ: the one with the lower id goes on, and the other rests
-    /// until that is done.
+    /// Breaks the tie when both sides are comparing at once: the node with the lower ID continues,
+    /// and the other waits for its next scheduled comparison.
     private mutating func yield(to peer: NodeID, _ context: inout NodeContext) {
         guard peer < context.id else { return }
         switch pairs[peer]?.stage {
@@ -234,19 +237,20 @@ extension Repair {
             }
         }
         noteProven(equal, peer, &context, &replica)
-        // It was a write in flight, which has arrived.
+        // The roots differed only because of a write in flight, which has since arrived.
         guard !partitions.isEmpty else { return rest(peer, foundEqual: false, &context) }
         ask(leaves(of: partitions, tree, salt, context), peer, &context) { .comparing($0) }
     }
 
-    /// What differed twice is reconciled, dirty partitions first.
+    /// Queues the partitions that differed in both comparisons for reconciliation, dirty partitions
+    /// first.
     private mutating func sort(
         _ asked: [Partition], differing: [Partition], _ peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         let differs = PartitionSet(differing)
         let known = PartitionSet(asked)
-        // What is being recovered is copied whole already.
+        // Skip recovering partitions, which are already being copied in full.
         let confirmed = differs.elements.filter {
             known.contains($0) && replica.state(of: $0, context).countsForQuorum
         }
@@ -267,7 +271,8 @@ extension Repair {
         startExchanges(&context, replica)
     }
 
-    /// The peer holds the same of these as this node did when it asked.
+    /// Records that the peer's copies of these partitions match this node's as of the time of the
+    /// request.
     private mutating func noteProven(
         _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -283,7 +288,7 @@ extension Repair {
         _ peer: NodeID, _ tree: DigestTree, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        // The question may have been under way for a while.
+        // The peer's request may have been in transit for some time.
         let asked = context.now.instant - context.configuration.repair.settling
         replica.confirm(tree.partitions, by: peer, at: asked, context)
         let jitter = self.jitter()
@@ -297,7 +302,7 @@ extension Repair {
         }
     }
 
-    /// Until the next comparison.
+    /// Returns the peer to the idle stage and schedules the next comparison.
     mutating func rest(_ peer: NodeID, foundEqual: Bool, _ context: inout NodeContext) {
         let jitter = self.jitter()
         let isLinked = context.peers[peer]?.isLinked == true

@@ -2,10 +2,10 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Reconciliation of partitions that differ: coded symbols or a list, until this node knows what
-/// each side lacks (A2).
+/// Set reconciliation for partitions that differ. The peer sends coded symbols of a rateless
+/// sketch, or its full entry list, until the initiator knows which records each side lacks (A2).
 extension Repair {
-    /// Begins as many exchanges as may run. Peers take turns.
+    /// Starts as many exchanges as the limits allow, serving peers round-robin.
     mutating func startExchanges(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         let now = context.now.instant
         let isServing = lastServed.map { now - $0 < .milliseconds(100) } ?? false
@@ -35,7 +35,8 @@ extension Repair {
         }
     }
 
-    /// As many of the first partitions as make one exchange.
+    /// Returns the longest prefix of `partitions` that fits into one exchange, and at least one
+    /// partition.
     private func group(
         of partitions: [Partition], entries most: Int, _ replica: borrowing LocalReplica
     )
@@ -74,7 +75,8 @@ extension Repair {
         send(message, in: name, &context)
     }
 
-    /// What this node holds of partitions, ascending by name.
+    /// Returns the partitions' entries with timestamps up to `limit`, sorted by entry ID, and their
+    /// combined digest.
     private func entries(
         of partitions: [Partition], upTo limit: HybridClock, salt: UInt64,
         _ replica: borrowing LocalReplica
@@ -89,7 +91,7 @@ extension Repair {
         return (entries, digest)
     }
 
-    /// Sends a message of an exchange, and counts its bytes.
+    /// Sends a message of an exchange and adds its size to the metrics.
     func send<Message: DecodedMessage>(
         _ message: Message, in name: ExchangeName, _ context: inout NodeContext
     ) {
@@ -98,7 +100,7 @@ extension Repair {
         _ = context.send(Message.kind, name.number, body, to: name.peer)
     }
 
-    /// A co-owner begins an exchange, or wants more symbols.
+    /// Handles a peer's request to open an exchange or to send more symbols.
     mutating func onSketch(
         _ message: SketchMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -138,8 +140,9 @@ extension Repair {
             after: 0, theirs: Int(opening.entries), expected: Int(opening.expected), name, &context)
     }
 
-    /// Both hold the same of what is stamped up to a limit. What another node wrote before may have
-    /// a later stamp, because its clock is ahead.
+    /// Records that both replicas match up to `limit`. The time of the match is moved back by the
+    /// clock tolerance, because an earlier write from a node with a fast clock can have a timestamp
+    /// above `limit`.
     private func confirm(
         _ partitions: [Partition], upTo limit: HybridClock, by peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -149,7 +152,8 @@ extension Repair {
         replica.confirm(partitions, by: peer, at: context.now.instant - age, context)
     }
 
-    /// Leaves partitions to the peer: when both owners find a difference, only one reconciles it.
+    /// Removes partitions from this node's queue because the peer is reconciling them. If both
+    /// owners find a difference, only one needs to repair it.
     private mutating func leave(
         _ partitions: [Partition], to peer: NodeID, _ context: inout NodeContext
     ) {
@@ -170,7 +174,7 @@ extension Repair {
         return symbols(after: count, theirs: source.entries.count, expected: 0, name, &context)
     }
 
-    /// The next symbols, or everything when that is shorter.
+    /// Returns the next coded symbols, or the full entry list if that is smaller.
     private mutating func symbols(
         after count: Int, theirs: Int, expected: Int, _ name: ExchangeName,
         _ context: inout NodeContext
@@ -188,7 +192,7 @@ extension Repair {
         }
     }
 
-    /// The peer answers in an exchange that this node began.
+    /// Handles the peer's reply in an exchange that this node initiated.
     mutating func onSketchReply(
         _ message: SketchReplyMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -221,7 +225,8 @@ extension Repair {
         }
     }
 
-    /// Both differences are known: the peer is told what it lacks, and this node fetches the rest.
+    /// Starts the record transfer once the set difference is known: offers the peer the entries
+    /// that it lacks, and fetches the entries that this node lacks.
     private mutating func settle(
         _ name: ExchangeName, ours: [UInt64], theirs: [UInt64], _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -247,7 +252,7 @@ extension Repair {
         }
     }
 
-    /// A fault on purpose.
+    /// Planted bug: deletes local records because the peer lacks them.
     private mutating func drop(
         _ names: [UInt64], _ name: ExchangeName, _ replica: inout LocalReplica
     ) {
@@ -260,7 +265,7 @@ extension Repair {
         }
     }
 
-    /// An exchange that this node began is over, well or not.
+    /// Ends an exchange that this node initiated, whether or not it succeeded.
     mutating func finish(
         _ name: ExchangeName, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -278,9 +283,9 @@ extension Repair {
         guard let pair = pairs[name.peer], pair.running == 0,
             case .reconciling(let left) = pair.stage, left.isEmpty
         else { return }
-        // What one of the two has no room for is tried ever more rarely.
+        // If either store is full, back off as if the replicas were in sync.
         rest(name.peer, foundEqual: pair.result == .noRoom, &context)
-        // What was moved is checked soon.
+        // Compare again soon to verify the transfer.
         guard pair.result == .merged else { return }
         let soon = context.now.instant + context.configuration.repair.settling
         update(name.peer) { pair in
@@ -289,7 +294,7 @@ extension Repair {
         }
     }
 
-    /// Something happens in an exchange, so it goes on.
+    /// Extends the deadlines of an exchange that has made progress.
     mutating func extend(_ name: ExchangeName, _ context: inout NodeContext) {
         let deadline = context.now.instant + context.timeouts.operation
         exchanges[name]?.deadline = deadline
@@ -297,7 +302,7 @@ extension Repair {
         sources[name]?.deadline = deadline + context.timeouts.operation
     }
 
-    /// Forgets what nothing was heard of for too long.
+    /// Removes the snapshots, fetches and exchanges that have timed out.
     mutating func sweepExchanges(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         for name in sources.keys.sorted() where isOver(name, context.now.instant) {
             sources[name] = nil

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Records go to whoever lacks them, both ways, newest first. The one who lacks them asks for each
-/// page when the one before is merged, and no faster than its budget allows (A2).
+/// Record transfer of an exchange. Each side pulls the records that it lacks, newest first. It
+/// requests a page only after merging the previous one, and within the bandwidth limit (A2).
 extension Repair {
     mutating func fetch(
         _ names: [UInt64], of partitions: PartitionSet, _ name: ExchangeName,
@@ -15,7 +15,7 @@ extension Repair {
         fetchMore(isFirst: true, name, &context, replica)
     }
 
-    /// Asks for the next page as soon as the budget allows it.
+    /// Requests the next page as soon as the bandwidth limit allows.
     private mutating func fetchMore(
         isFirst: Bool, _ name: ExchangeName, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
@@ -55,7 +55,7 @@ extension Repair {
         send(message, in: name, &context)
     }
 
-    /// A peer tells what this node lacks.
+    /// Starts fetching the entries that the initiator of an exchange offers.
     mutating func onOffer(
         _ message: OfferMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
@@ -67,7 +67,7 @@ extension Repair {
         fetch(message.names, of: source.partitions, name, &context, replica)
     }
 
-    /// A peer asks for records.
+    /// Serves a page of records to the peer, or handles the end of its fetch or of the exchange.
     mutating func onFetch(
         _ message: FetchMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -83,7 +83,7 @@ extension Repair {
             exchanges[name]?.offers = false
             return finishIfDone(name, &context, replica)
         case .first(let names, let marks):
-            // First both stand at the same fence, then anything is taken from the store.
+            // Adopt the peer's purge horizons before reading any records from the store.
             replica.learn(marks, &context)
             sources[name]?.want(names)
         case .next: break
@@ -107,7 +107,8 @@ extension Repair {
         _ = context.send(.fetchReply, name.number, body, to: name.peer)
     }
 
-    /// Records that are still there, as many as fit; one at least.
+    /// Encodes one page of the requested records that still exist. The first record is included
+    /// even if it exceeds the page size.
     private mutating func nextPage(
         _ name: ExchangeName, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> [UInt8] {
@@ -115,7 +116,7 @@ extension Repair {
         guard let salt = sources[name]?.salt else { return records }
         let most = min(Self.pageBytes, max(4096, context.configuration.repair.bandwidth / 4))
         if replica.store.hasColdValues {
-            // The disk does many at once.
+            // Prefetch the page's cold values, so that the disk reads run in parallel.
             for entry in sources[name]?.soonWanted ?? [] {
                 replica.store.find(entry, salt: salt)?.fetch()
             }
@@ -137,7 +138,7 @@ extension Repair {
         return records
     }
 
-    /// A page came. Every record goes through the one door.
+    /// Merges a received page of records, then requests the next page or ends the fetch.
     mutating func onFetchReply(
         _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -159,7 +160,7 @@ extension Repair {
         context.metrics.repair.applied += UInt64(merged.accepted)
         context.sendDecisions(merged.decisions, to: name.peer)
         fetches[name]?.result.add(merged.result)
-        // The rest would find no room either.
+        // The store is full, so the remaining records would be rejected too.
         if merged.result == .noRoom { return endFetch(name, &context, replica) }
         switch message.status {
         case .page: fetchMore(isFirst: false, name, &context, replica)
@@ -173,7 +174,7 @@ extension Repair {
     ) {
         let result = fetches.removeValue(forKey: name)?.result ?? .nothing
         guard exchanges[name] != nil else {
-            // The other one began the exchange, and waits for this.
+            // The peer initiated the exchange and is waiting for the result.
             send(FetchMessage.ended(result), in: name, &context)
             return
         }

@@ -1,11 +1,12 @@
 import GrepvineDistCore
 
-/// What a node tells about repair.
+/// Manual repair requests and the status report of `grepvine repair`.
 extension Repair {
-    /// Compares partitions now, as an operator wants. Returns why that is not done; nil when it is.
+    /// Handles an operator's repair request, and starts comparisons if it asks for them. Returns a
+    /// failure if this node does not own the requested partition.
     mutating func start(_ request: RepairRequest, _ context: inout NodeContext) -> Failure? {
         if let partition = request.partition, !context.isOwner(of: partition) {
-            let text = "this node is no owner of partition \(partition.number)"
+            let text = "this node is not an owner of partition \(partition.number)"
             return Failure(.notOwner, text)
         }
         guard request.starts else { return nil }
@@ -58,7 +59,8 @@ extension Repair {
         }
     }
 
-    /// Time since each shared partition was seen to be the same on all owners; nil for never.
+    /// For each replicated partition, the time since it last matched all other owners; nil if it
+    /// never has.
     func cleanAges(_ context: borrowing NodeContext) -> [Duration?] {
         sharedPartitions(context).map { age(of: $0, context) { $0.clean } }
     }

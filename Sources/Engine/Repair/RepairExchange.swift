@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The exchange of what two owners lack of each other, named by who began it and its number.
+/// Identifies an anti-entropy exchange by the peer and the request ID that the initiator chose.
 struct ExchangeName: Hashable, Comparable {
     let peer: NodeID
     let number: UInt64
@@ -11,34 +11,36 @@ struct ExchangeName: Hashable, Comparable {
     }
 }
 
-/// One that this node began.
+/// The initiator's state of an exchange, in which two owners find and transfer the records that
+/// each of them lacks.
 struct RepairExchange {
     let partitions: [Partition]
-    /// What was written up to here is compared.
+    /// Only records with timestamps up to this limit are compared.
     let limit: HybridClock
-    /// Until the other side's entries are known.
+    /// Decodes the peer's sketch; nil once the set difference is known.
     var decoder: SketchDecoder?
-    /// What is left to do: fetch what the peer has, and let it fetch what it lacks.
+    /// The transfers still in progress: this node's fetch from the peer, and the peer's fetch of
+    /// the offered entries.
     var fetches = false
     var offers = false
-    /// What came of either so far.
+    /// The combined result of both transfers so far.
     var result = FetchResult.nothing
-    /// The peer may keep something for it.
+    /// Whether the peer may hold state for this exchange, and so must be notified when it ends.
     var isKnownThere = true
     var deadline: Instant
 }
 
-/// What this node holds of the partitions of one exchange, as of its beginning. The peer asks for
-/// symbols of it, and then for records.
+/// The local entries of an exchange's partitions as of the start of the exchange. The peer's
+/// requests for coded symbols and for records are served from this snapshot.
 struct RepairSource {
     let salt: UInt64
     let partitions: PartitionSet
-    /// Ascending by name.
+    /// Sorted by entry ID.
     let entries: [StoreEntry]
     private var sketch: SketchEncoder?
-    /// Symbols that were sent.
+    /// Number of coded symbols sent so far.
     private(set) var sent = 0
-    /// What the peer has asked for, the newest last.
+    /// The entries that the peer has requested and not yet received, newest last.
     private var wanted: [StoreEntry] = []
     var deadline: Instant
 
@@ -51,7 +53,7 @@ struct RepairSource {
         self.deadline = deadline
     }
 
-    /// The symbols from `first` up to `count`.
+    /// Returns the coded symbols with indexes in `first..<count`.
     mutating func symbols(from first: Int, to count: Int) -> [CodedSymbol] {
         if sketch == nil { sketch = SketchEncoder(entries.map(\.name)) }
         sketch?.extend(to: count)
@@ -59,7 +61,7 @@ struct RepairSource {
         return sketch.map { Array($0.symbols[first..<count]) } ?? []
     }
 
-    /// Names that are not known are left out.
+    /// Sets the entries that the peer has requested. Unknown IDs are ignored.
     mutating func want(_ names: [UInt64]) {
         sketch = nil
         wanted = names.compactMap { entry(named: $0) }
@@ -70,10 +72,10 @@ struct RepairSource {
 
     mutating func nextWanted() -> StoreEntry? { wanted.popLast() }
 
-    /// About what fits a page.
+    /// The next requested entries, roughly one page of them, for prefetching.
     var soonWanted: ArraySlice<StoreEntry> { wanted.suffix(256) }
 
-    /// Puts back what found no room.
+    /// Puts back an entry that did not fit into the current page.
     mutating func unwant(_ entry: StoreEntry) { wanted.append(entry) }
 
     var hasWanted: Bool { !wanted.isEmpty }
@@ -88,13 +90,14 @@ struct RepairSource {
     }
 }
 
-/// Records that this node reads from a peer, a page at a time: the next one is asked for when the
-/// one before is merged and the budget of bytes allows it.
+/// A paged transfer of records from a peer. The next page is requested once the previous one is
+/// merged and the bandwidth limit allows it.
 struct RepairFetch {
-    /// Entries that were not asked for yet.
+    /// The entries that have not been requested yet.
     var names: [UInt64]
     let partitions: PartitionSet
-    /// The next request asks for other entries, and whether it waits for the budget.
+    /// Whether the next request names a new batch of entries, and whether it is waiting for the
+    /// rate limiter.
     var isFirst = true
     var isWaiting = false
     var result = FetchResult.nothing

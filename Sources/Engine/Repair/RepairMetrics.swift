@@ -1,15 +1,17 @@
 import GrepvineDistCore
 
-/// What repair has done since the node started.
+/// Anti-entropy and scrub counters since the node started.
 package struct RepairMetrics: Sendable {
-    /// Comparisons that this node began, and their bytes both ways.
+    /// Merkle comparisons that this node initiated, and the bytes that it sent in comparison
+    /// requests and replies.
     package var rounds: UInt64 = 0
     package var comparedBytes: UInt64 = 0
-    /// Exchanges that it began, the bytes of sketches, lists and names, and differences found.
+    /// Exchanges that this node initiated, the bytes of sketches and entry IDs that it sent, and
+    /// the differences found.
     package var exchanges: UInt64 = 0
     package var sketchedBytes: UInt64 = 0
     package var differences: UInt64 = 0
-    /// Records taken over, and bytes of records sent and received.
+    /// Records merged from peers, and the bytes of records sent and received.
     package var applied: UInt64 = 0
     package var sentBytes: UInt64 = 0
     package var receivedBytes: UInt64 = 0
@@ -20,7 +22,7 @@ package struct RepairMetrics: Sendable {
     package init() {}
 }
 
-/// What keeping the same as other owners counts.
+/// Metrics for anti-entropy, repair and scrubbing.
 extension MetricsReport {
     static func repair(_ node: borrowing Node, _ report: inout Report) {
         let repair = node.metrics.repair
@@ -85,14 +87,14 @@ extension MetricsReport {
                 + "cached counts or hash because they did not match the stored data.",
             repair.miscounted)
         report.counter(
-            "scrub_damaged_records_total",
+            "scrub_corrupt_records_total",
             "Corrupt records (bad checksum) found on this node by a background scrub, a read, "
                 + "replication or a grep.",
             repair.damaged)
         ages(node, &report)
     }
 
-    /// Ages of the last comparison that found no difference with any other owner.
+    /// Adds a histogram of the time since each partition last matched all other owners.
     private static func ages(_ node: borrowing Node, _ report: inout Report) {
         let name = "repair_clean_age_seconds"
         report.header(

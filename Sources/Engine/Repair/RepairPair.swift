@@ -1,59 +1,68 @@
 import GrepvineDistCore
 
-/// This node and one other owner: when they compare what they share, and how far they are (A1, A2).
+/// The anti-entropy state for one peer: the comparison schedule and the progress of the current
+/// round (A1, A2).
 struct RepairPair {
+    /// The stages of a round: compare, recheck the partitions that differed, then reconcile.
     enum Stage: Equatable {
         case resting
-        /// The question with this number is out.
+        /// Waiting for the reply to the comparison request with this ID.
         case comparing(UInt64)
-        /// Partitions that differed once, to be compared again when writes in flight have arrived.
+        /// These partitions differed once, and will be compared again after writes in flight have
+        /// arrived.
         case doubting([Partition])
         case lookingAgain(UInt64, [Partition])
-        /// Partitions that differed twice and wait for their exchange.
+        /// These partitions differed twice and are queued for an exchange.
         case reconciling([Partition])
     }
 
     var stage = Stage.resting
-    /// When the stage ends by itself: it is time to compare, to look again, or no answer came.
+    /// When the current stage ends: the time of the next comparison, the recheck, or the request's
+    /// timeout.
     var due: Instant
     var pace: RepairPace
-    /// The comparison under way: its salt, when this node asked last, and the partitions it named.
+    /// The current comparison: its salt, when its last request was sent, and the partitions whose
+    /// leaves that request carried.
     var salt: UInt64 = 0
     var asked = Instant.start
     var named: [Partition] = []
-    /// Exchanges of this round that are under way, and what came of those that are over.
+    /// The number of exchanges running in this round, and the combined result of the finished ones.
     var running = 0
     var result = FetchResult.nothing
-    /// Differences that the latest exchange found, or that a comparison lets expect, and in how
-    /// many partitions.
+    /// The number of differences last found by an exchange or estimated by a comparison, and the
+    /// number of partitions that it covers.
     private(set) var latest = (differences: 1, partitions: 1)
-    /// Partitions that are believed to differ: they are compared at once and reconciled first.
+    /// Partitions suspected to differ. They trigger an immediate comparison and are reconciled
+    /// first.
     var dirty = PartitionSet()
-    /// Partitions that differed when they were last looked at twice.
+    /// Partitions that still differed at their last recheck.
     var differing = PartitionSet()
-    /// When each partition was last seen to be the same on both; nil for never.
+    /// When each partition was last seen to match on both nodes; nil if never.
     private(set) var clean = [Instant?](repeating: nil, count: Partition.count)
-    /// Everything that either of them held then is known to be on both; nil for never. Unlike
-    /// `clean` it knows nothing of what the other one asked, who may have asked long before.
+    /// For each partition, a time such that both nodes are known to have everything that either had
+    /// then; nil if there is none. Unlike `inSyncAt`, this ignores comparisons initiated by the
+    /// peer, whose request may have been sent long before it arrived.
     private(set) var proven = [Instant?](repeating: nil, count: Partition.count)
 
     mutating func noteDifferences(_ count: Int, in partitions: Int) {
         latest = (count, max(1, partitions))
     }
 
-    /// As many in each partition as the latest exchange found, and one at least: they do differ.
+    /// Estimates the differences in `partitions` partitions from `lastEstimate`, with at least one
+    /// per partition, since each is known to differ.
     func expectedDifferences(in partitions: Int) -> Int {
         max(partitions, partitions * min(latest.differences, 1 << 24) / latest.partitions)
     }
 
-    /// The other one asked, and holds the same.
+    /// Records that a comparison found the partition in sync.
     mutating func note(clean partition: Partition, now: Instant) {
         clean[Int(partition.number)] = now
         differing.remove(partition)
         dirty.remove(partition)
     }
 
-    /// This node asked, and the other one holds the same as this one did then.
+    /// Records that a comparison initiated by this node found the partition in sync as of
+    /// `requestSentAt`.
     mutating func note(proven partition: Partition, now: Instant) {
         note(clean: partition, now: now)
         proven[Int(partition.number)] = asked

@@ -1,7 +1,8 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Sums partitions up anew from their bytes, one after the other, spread over a day (A3).
+/// Schedules the scrub of one partition at a time, spread evenly over the scrub period (a day by
+/// default). A scrub verifies checksums and recomputes the digest from the stored records (A3).
 struct ScrubWalk {
     private(set) var partition = Partition(number: 0)
     private(set) var due: Instant
@@ -13,26 +14,26 @@ struct ScrubWalk {
         due = now + pause
     }
 
-    /// The partition whose turn it is.
+    /// Returns the next partition to scrub, or nil if none is due.
     mutating func next(now: Instant) -> Partition? {
         guard due <= now else { return nil }
         defer { partition = Partition(number: (partition.number + 1) % UInt16(Partition.count)) }
-        // What was missed while the process stood still is not made up for at once.
+        // Do not catch up in a burst after the process was paused.
         due = now + pause
         return partition
     }
 }
 
 extension Repair {
-    /// Scrubs the next partition when its turn has come.
+    /// Scrubs the next partition if it is due.
     mutating func scrub(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         if let partition = scrub.next(now: context.now.instant) {
             scrub(partition, &context, &replica)
         }
     }
 
-    /// Looks at every byte of a partition. What is wrong is put right, counted and said, and the
-    /// partition is compared with the other owners.
+    /// Verifies every record of a partition. Any corruption or digest mismatch is corrected,
+    /// counted and logged, and the partition is then compared with the other owners.
     mutating func scrub(
         _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -45,8 +46,8 @@ extension Repair {
             .error, "scrub-mismatch",
             [
                 "partition": .count(partition.number), "records": .count(outcome.records),
-                "damaged": .count(outcome.damaged),
-                "digest": .text(outcome.isMiscounted ? "wrong, put right" : "right"),
+                "corrupt": .count(outcome.damaged),
+                "digest": .text(outcome.isMiscounted ? "corrected" : "valid"),
             ])
         markDirty(partition, &context)
         if outcome.damaged > 0 { replica.lacks(partition, &context) }

@@ -1,23 +1,25 @@
 import GrepvineDistCore
 
-/// `sketch`: what do you hold of these partitions, of all that is stamped up to `limit`? Or, with
-/// symbols in hand, more of them. The request's number names the exchange (A2).
+/// Opens an anti-entropy exchange, or requests more coded symbols for it. The frame's request ID
+/// identifies the exchange (A2).
 enum SketchMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.sketch
 
+    /// The parameters of an exchange, which covers the records of `partitions` with timestamps up
+    /// to `limit`.
     struct Opening: Equatable {
         var partitions: [Partition]
         var salt: UInt64
         var limit: HybridClock
-        /// Entries of the sender, and their sum.
+        /// The number of entries that the sender has, and their combined digest.
         var entries: UInt32
         var digest: PartitionDigest
-        /// About so many differences.
+        /// The sender's estimate of the number of differing entries.
         var expected: UInt32
     }
 
     case open(Opening)
-    /// So many symbols were not enough.
+    /// Requests more symbols, because the given number was not enough to decode the difference.
     case more(UInt32)
 
     func encoded() -> [UInt8] {
@@ -64,17 +66,18 @@ enum SketchMessage: DecodedMessage, Equatable {
     }
 }
 
-/// `sketchReply`: nothing differs, every entry, some more symbols, or why there are none.
+/// Reply to `SketchMessage`: the digests are equal, the full list of entry IDs, more coded symbols,
+/// or a rejection.
 enum SketchReplyMessage: DecodedMessage, Equatable {
     static let kind = PeerKind.sketchReply
 
     case equal
     case list([UInt64])
-    /// Symbols from number `first` on, of so many entries.
+    /// Coded symbols starting at index `first`, from a sketch over `entries` entries.
     case symbols([CodedSymbol], first: UInt32, entries: UInt32)
-    /// Too many exchanges at once.
+    /// The sender has too many exchanges in progress.
     case busy
-    /// The exchange is not known any more.
+    /// The sender no longer has state for the exchange, or cannot serve one of its partitions.
     case gone
 
     func encoded() -> [UInt8] {
@@ -124,7 +127,7 @@ enum SketchReplyMessage: DecodedMessage, Equatable {
 }
 
 extension ByteWriter {
-    /// Eight bytes each behind their count.
+    /// Writes a 32-bit count followed by the 64-bit entry IDs.
     mutating func write(names: [UInt64]) {
         write(UInt32(names.count))
         for name in names { write(name) }

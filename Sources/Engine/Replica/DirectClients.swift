@@ -2,25 +2,28 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// This node as one owner for clients that coordinate by themselves (docs/decisions/0008, 0053).
+/// Serves replica reads and writes to clients that coordinate their own quorums (decisions 0008 and
+/// 0053).
 package struct DirectClients {
+    /// The result of handling one frame.
     package enum Progress: Equatable {
         case done
-        /// So many questions of the frame are answered. The rest waits until the client has read.
+        /// This many requests of the frame have been served. The rest wait until the client has
+        /// read its replies.
         case paused(after: Int)
-        /// The bytes are no frame of the data path. Nothing was done.
+        /// The frame is malformed or is not a replica read or write. Nothing was executed.
         case invalid
     }
 
-    /// Gathers the answers to one frame; empty between calls.
+    /// Batches the replies to one frame; empty between calls.
     private let outbox = Outbox(limit: .max)
 
-    /// Answers to one frame pause after so many bytes (W6).
+    /// Processing of a frame pauses after this many bytes of replies (W6).
     private static let mostBytes = 1 << 20
 
-    /// Does at once what a frame asks, and puts the answers into `output`.
+    /// Executes the requests of a frame synchronously and appends the replies to `output`.
     ///
-    /// - Parameter answered: what an earlier call for this frame paused after.
+    /// - Parameter completed: the count at which an earlier call for this frame paused.
     func answer(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after answered: Int,
         output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -106,7 +109,7 @@ package struct DirectClients {
         return .done
     }
 
-    /// Answers a read in a frame of its own.
+    /// Serves one read and replies in a separate frame.
     private func read(
         _ key: UnsafeRawBufferPointer, _ id: UInt64, wantsValue: Bool, _ output: inout IOBuffer,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -122,7 +125,8 @@ package struct DirectClients {
         if case .accepted = answer { context.metrics.writes += 1 }
     }
 
-    /// One read is counted once: by the owner that was asked for the value.
+    /// Counts a read. Only the owner that was asked for the value counts it, so each read is
+    /// counted once.
     private func count(_ state: ReadAnswer.State, _ context: inout NodeContext) {
         context.metrics.requests += 1
         if state == .value { context.metrics.hits += 1 } else { context.metrics.misses += 1 }
@@ -130,19 +134,21 @@ package struct DirectClients {
 }
 
 extension NodeContext {
-    /// Learns a client's clock. False when it is too far ahead (V3).
+    /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far
+    /// ahead (V3).
     @discardableResult
     package mutating func observe(_ stamp: UInt64) -> Bool {
         clock.observe(HybridClock(rawValue: stamp), at: now.wall)
     }
 
-    /// What clients are told of this node's clock: the highest stamp that it gave or saw, and its
-    /// time when that is later.
+    /// The clock value sent to clients: the highest timestamp that this node has assigned or seen,
+    /// or the current time if that is later.
     package var clockForClients: HybridClock { max(clock.latest, HybridClock(now.wall)) }
 }
 
 extension Node {
-    /// A client that coordinated a write says that an owner missed it. False for what says nothing.
+    /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
+    /// the message is malformed.
     package mutating func keepHint(ofClient body: UnsafeRawBufferPointer) -> Bool {
         defer { passOn() }
         return hints.keep(ofClient: body, &context, replica)

@@ -3,9 +3,9 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// What this node answers as one of the owners of a key.
+/// Replica reads and writes, served for any coordinator.
 extension LocalReplica {
-    /// What this owner makes of a replica write, whoever coordinates it; nil for what is none.
+    /// Decodes, validates and merges a replica write. Returns nil if the message is malformed.
     mutating func replicaWrite(
         _ body: UnsafeRawBufferPointer, longestValue: Int, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply? {
@@ -24,7 +24,8 @@ extension LocalReplica {
             &context)
     }
 
-    /// The body of the answer to a replica read, whoever coordinates it, and what it says.
+    /// Serves a replica read. Returns the encoded reply body and the reply itself, which is nil if
+    /// this node does not own the key.
     mutating func replicaRead(
         _ key: UnsafeRawBufferPointer, wantsValue: Bool, _ context: inout NodeContext
     ) -> (body: [UInt8], answer: ReadAnswer?) {
@@ -39,7 +40,7 @@ extension LocalReplica {
         return (ReadReplyMessage.encoded(answer, with: record.encoded), answer)
     }
 
-    /// What this owner knows of a key, without the value.
+    /// Returns the version and state of a key on this replica, without its value.
     func answer(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ context: borrowing NodeContext
     ) -> ReadAnswer {
@@ -52,8 +53,8 @@ extension LocalReplica {
         _ context: borrowing NodeContext
     ) -> ReadAnswer {
         let isRecovering = !partitions.countsForQuorum(partition)
-        // What all owners have settled since says more than an older eviction: it may have been a
-        // newer value that they deleted.
+        // A later stable point overrides an eviction, because the owners may since have deleted and
+        // purged a newer value.
         if record?.isTombstone ?? true, let limit = store.evictionLimit(of: key, partition),
             limit >= record?.clock ?? fenceTable[partition].stable,
             context.configuration.plantedBug != .forgottenEvictions
@@ -63,7 +64,8 @@ extension LocalReplica {
         guard let record else {
             return .absent(settled: fenceTable[partition].stable, isRecovering: isRecovering)
         }
-        // Who does not know the time cannot tell whether it has expired, and others must.
+        // Without the cluster time, this replica cannot tell whether the value has expired. Report
+        // it as recovering, so that other owners decide.
         if record.kind == .value, record.expiry != nil, !context.isSoleOwner, !context.time.isKnown
         {
             return .absent(isRecovering: true)
@@ -74,14 +76,15 @@ extension LocalReplica {
         return ReadAnswer(version: record.version, state: state, isRecovering: isRecovering)
     }
 
-    /// What `answer` says, if the version says it all; nil otherwise. Whether a value has expired
-    /// the owners' clocks decide together.
+    /// Fast-path variant of `readReply`. Returns nil if the reply needs more than a version: the
+    /// replica is recovering, or the value was evicted or has expired. The owners' clocks decide
+    /// expiry together.
     @inline(__always)
     func ordinaryAnswer(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
         _ context: borrowing NodeContext
     ) -> (version: Version, state: ReadAnswer.State)? {
-        // Most reads find a live value, and are spared the making of a whole answer.
+        // Most reads find a live value and can skip building the full reply.
         if let record, record.isLive(at: context.now.wall), context.time.isKnown,
             partitions.countsForQuorum(partition)
         {
@@ -94,7 +97,7 @@ extension LocalReplica {
         return (answer.version, answer.state)
     }
 
-    /// What this node holds of a key, which may not be the newest; nil when that is nothing.
+    /// Returns the live value of a key on this replica, which may be stale; nil if there is none.
     mutating func ownValue(of key: Key, _ context: inout NodeContext) -> StoredValue? {
         let partition = Partition(of: key)
         guard context.isOwner(of: partition), (1...Key.longest).contains(key.bytes.count),
@@ -103,14 +106,14 @@ extension LocalReplica {
         return StoredValue(record)
     }
 
-    /// In bytes; 0 without a value.
+    /// The length of the key's value in bytes, or 0 if there is none.
     func valueLength(of key: Key, _ partition: Partition) -> Int {
         key.bytes.withUnsafeBytes { bytes in
             store.find(bytes, store.hash(of: bytes, partition: partition))?.valueLength ?? 0
         }
     }
 
-    /// The record of a key with its value.
+    /// Returns a copy of the key's record, loading its value from disk if necessary.
     mutating func stored(_ key: Key, _ partition: Partition, _ context: inout NodeContext)
         -> Record?
     {

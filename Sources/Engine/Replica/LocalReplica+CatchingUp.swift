@@ -15,15 +15,15 @@ extension LocalReplica {
         if wasPaused { noteAbsence(context) }
     }
 
-    /// This owner may lack writes of all its partitions that others took before now.
+    /// Records that every owned partition may lack writes acknowledged before now.
     mutating func noteAbsence(_ context: borrowing NodeContext) {
         guard let topology = context.topology, topology.ownersPerPartition > 1 else { return }
         for partition in topology.partitions(ownedBy: context.id) { noteMissed(partition, context) }
         partitions.compareSoon()
     }
 
-    /// This node has not heard for a second from so many other owners that they could acknowledge
-    /// writes without it. To be called again while that lasts.
+    /// Marks a partition as behind if a majority of its owners has been unreachable for a second,
+    /// since they can acknowledge writes without this node. Must be called periodically.
     mutating func noteIsolation(_ context: borrowing NodeContext) {
         let unheard = unheardOwners(context)
         guard !unheard.isEmpty, let topology = context.topology else {
@@ -39,7 +39,8 @@ extension LocalReplica {
         }
     }
 
-    /// The members that this node does not hear from, when they are enough for a majority.
+    /// Returns the members that are disconnected or not alive, or an empty set if they are too few
+    /// to form a write quorum.
     private func unheardOwners(_ context: borrowing NodeContext) -> Set<NodeID> {
         guard let topology = context.topology, topology.ownersPerPartition > 2 else { return [] }
         let majority = Consistency.quorum.needed(of: topology.ownersPerPartition)
@@ -52,16 +53,18 @@ extension LocalReplica {
         return unheard.count >= majority ? unheard : []
     }
 
-    /// - Parameter delay: writes that are acknowledged by then may still be missed.
+    /// Records that the partition may lack acknowledged writes.
+    ///
+    /// - Parameter delay: writes acknowledged up to this long from now may also be missing.
     mutating func noteMissed(
         _ partition: Partition, delay: Duration = .zero, _ context: borrowing NodeContext
     ) {
         partitions.fellBehind(in: partition, before: context.now.instant + delay)
     }
 
-    /// This node holds all that another owner of these partitions held at a time. Each write
-    /// acknowledged at QUORUM or ALL is with a majority, so it takes as many owners to tell as can
-    /// be without it. One at ONE may be missed.
+    /// Records that this replica has everything that `owner` had in these partitions at `instant`.
+    /// A write at QUORUM or ALL is on a majority, so a partition has caught up once RF − W other
+    /// owners (at least one) have matched. Writes at ONE may still be missing.
     mutating func confirm(
         _ partitions: some Sequence<Partition>, by owner: NodeID, at instant: Instant,
         _ context: borrowing NodeContext

@@ -1,9 +1,10 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Records that the disk has damaged.
+/// Recovery from corrupt records.
 extension LocalReplica {
-    /// What this node acknowledged and does not hold any more counts towards no quorum (R5).
+    /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,
+    /// the partition counts towards no quorum (R5).
     mutating func lacks(_ partition: Partition, _ context: inout NodeContext) {
         partitions.beginRecovery(of: partition)
         context.events.append(.lost)
@@ -13,7 +14,7 @@ extension LocalReplica {
     mutating func recover(_ damaged: [Partition], _ context: inout NodeContext) {
         context.metrics.repair.damaged += UInt64(damaged.count)
         for partition in damaged {
-            context.log(.error, "record-damaged", ["partition": .count(partition.number)])
+            context.log(.error, "record-corrupt", ["partition": .count(partition.number)])
             context.markDirty(partition)
             lacks(partition, &context)
         }

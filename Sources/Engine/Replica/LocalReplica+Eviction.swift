@@ -2,11 +2,13 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Who lets go of what (E1): the first owner of a partition that can be reached decides, and tells
-/// the others. What it says is always safe to do: an owner that lets go of a version remembers it.
+/// Replication of evictions. The first reachable owner of a partition decides what to evict and
+/// notifies the others (E1). Following a notice is always safe, because a replica remembers the
+/// versions that it has evicted.
 extension LocalReplica {
 
-    /// Sends what the store has decided to the other owners of each key, a frame to each.
+    /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
+    /// owner.
     mutating func tellDecisions(_ context: inout NodeContext) {
         guard store.hasDecisions else { return }
         var batches: [NodeID: [UInt8]] = [:]
@@ -25,8 +27,8 @@ extension LocalReplica {
         }
     }
 
-    /// Another owner let go of these versions, one `EvictionNotice` after the other; false when the
-    /// bytes are none, and then those before are done.
+    /// Applies the `EvictionNotice`s that another owner sent. Returns false at the first malformed
+    /// notice; the notices before it remain applied.
     mutating func onLetGo(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext
     ) -> Bool {
@@ -47,7 +49,8 @@ extension LocalReplica {
     }
 }
 
-/// `letGo`: versions that the sender has evicted, one `EvictionNotice` after the other.
+/// Notifies an owner of the versions that the sender has evicted. The body is a sequence of
+/// `EvictionNotice`s.
 enum LetGoMessage: PeerMessage {
     static let kind = PeerKind.letGo
 
@@ -59,7 +62,8 @@ enum LetGoMessage: PeerMessage {
 }
 
 extension NodeContext {
-    /// An owner that cannot be reached now finds out by comparing.
+    /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
+    /// through anti-entropy.
     mutating func sendDecisions(_ decisions: [UInt8], to owner: NodeID) {
         guard !decisions.isEmpty else { return }
         _ = send(.letGo, nextID(), decisions, to: owner)

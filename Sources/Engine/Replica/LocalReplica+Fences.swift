@@ -1,9 +1,11 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What owners tell one another of their fences whenever records move between them (T2–T5).
+/// Applies purge horizons from GC rounds and from peers, which attach them to every record transfer
+/// (T2–T5).
 extension LocalReplica {
-    /// All that took part hold the same up to `limit`, so what is deleted there may go.
+    /// Purges the tombstones up to `limit`, after all participants of a round have been found to
+    /// hold the same records up to there.
     mutating func settle(
         _ partition: Partition, upTo limit: HybridClock, _ context: inout NodeContext
     ) {
@@ -17,11 +19,12 @@ extension LocalReplica {
         for (partition, mark) in marks.marks { learn(mark, of: partition, &context) }
     }
 
-    /// Where another owner stands. Fences go up together. A stable point that this node had no part
-    /// in means that it lost its memory since, or was left out: what it holds up to there may be
-    /// deleted elsewhere, so it forgets that and takes over what others hold.
+    /// Raises the local purge horizon to a peer's. If the peer has a stable point from a round that
+    /// this replica did not take part in, the replica was excluded or has lost its data since. Its
+    /// records up to that point may have been deleted elsewhere, so it drops them and recovers the
+    /// partition.
     ///
-    /// True when it forgot something.
+    /// - Returns: true if the partition was reset.
     @discardableResult
     mutating func learn(_ mark: FenceMark, of partition: Partition, _ context: inout NodeContext)
         -> Bool
@@ -36,7 +39,8 @@ extension LocalReplica {
             return false
         }
         let isInSync = partitions.countsForQuorum(partition)
-        // Whoever was in sync and held nothing may lack what the others agreed on all the same.
+        // An in-sync replica must recover even if it had no records to drop, because it may lack
+        // records that the others agreed on.
         guard reset(partition, upTo: mark.stable, evenIfEmpty: isInSync) else { return false }
         context.metrics.fences.forgotten += 1
         let wasWhole = unsynced == 0
@@ -44,7 +48,8 @@ extension LocalReplica {
         context.events.append(.forgot(partition))
         if wasWhole, unsynced > 0 {
             context.log(
-                .warning, "was-left-out", ["hint": "this node was away for long; it copies anew"])
+                .warning, "resync-required", ["hint": .text("this node missed a tombstone purge or a flush and must copy the"
+                    + " affected partitions again")])
             context.events.append(.metadata)
         }
         return true

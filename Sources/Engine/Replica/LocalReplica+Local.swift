@@ -1,16 +1,18 @@
 import GrepvineDistCore
 package import GrepvineStorage
 
-/// What this node can do alone and at once: the synchronous path of the two hottest operations.
+/// Synchronous GET and SET for the cases that need no other owner.
 extension LocalReplica {
+    /// The result of trying to serve a read from the local replica alone.
     package enum LocalRead {
         case value(RecordView)
         case absent
-        /// Other owners must be asked: start a request.
+        /// The local replica is not enough; the caller must start a coordinated read.
         case needsOthers
     }
 
-    /// Reads when the level needs no other owner. The record is valid until the next mutation.
+    /// Reads a key if the consistency level needs no other owner. The returned record is valid
+    /// until the next mutation of the store.
     mutating func readLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?,
         _ context: inout NodeContext
@@ -19,7 +21,7 @@ extension LocalReplica {
             suffices(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsOthers }
         guard let record = load(key, hash, &context), record.isLive(at: context.now.wall) else {
-            // It may have found damage, and then this node's word is not enough any more.
+            // `load` may have found a corrupt record and started recovery, so check again.
             guard suffices(partition, level ?? context.configuration.readConsistency, context)
             else {
                 return .needsOthers
@@ -33,7 +35,7 @@ extension LocalReplica {
         return .value(record)
     }
 
-    /// This node's own answer is all that the level needs.
+    /// Whether the local replica alone satisfies the consistency level.
     private func suffices(
         _ partition: Partition, _ level: Consistency, _ context: borrowing NodeContext
     ) -> Bool {
@@ -42,20 +44,21 @@ extension LocalReplica {
             && context.isOwner(of: partition) && partitions.countsForQuorum(partition)
     }
 
-    /// Whether GET or SET looks at the store at once, so that prefetching pays. Otherwise
-    /// that happens when other owners have answered.
+    /// Whether a GET or SET accesses the store immediately, so that prefetching pays off. Otherwise
+    /// the access happens after other owners have replied.
     func usesStoreAtOnce(readingAt level: Consistency?, _ context: borrowing NodeContext) -> Bool {
         context.routes.ownerCount <= 1 || store.hasLongRecords
             || (level ?? context.configuration.readConsistency) == .one
     }
 
+    /// The result of trying to apply a write to the local replica alone.
     package enum LocalWrite {
         case written
         case overloaded
         case needsOthers
     }
 
-    /// Writes when this node is the only owner of the key.
+    /// Writes a value if this node is the only owner of the key.
     mutating func writeLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
         value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?,
@@ -77,13 +80,14 @@ extension LocalReplica {
             context.metrics.requests += 1
             context.metrics.overloaded += 1
             return .overloaded
-        // The stored version is from a clock ahead of ours: write above it the long way (W2).
+        // The stored version came from a clock ahead of ours. The general path retries with a
+        // higher version (W2).
         case .superseded, .evicted, .differing: return .needsOthers
         }
     }
 
-    /// Writes a key's only replica in a cluster of several nodes. Others may take part in
-    /// operations on the key, so the record passes the checks that every owner makes.
+    /// Writes the only replica of a key in a multi-node cluster. Other nodes can run atomic
+    /// commands on the key, so the record goes through the usual horizon and promise checks.
     private mutating func writeOnlyCopy(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
         value: UnsafeRawBufferPointer, expiry: WallTime?, _ context: inout NodeContext
@@ -100,7 +104,7 @@ extension LocalReplica {
             RecordWriter.write(source, at: start, withChecksum: false)
             return merge(RecordView(start: start), hash, expected: nil, ballot: nil, &context)
         }
-        // Whatever else it says, the write goes its long way, with a version of its own.
+        // For any other reply, fall back to the general path, which assigns a new version.
         guard answer == .accepted else { return .needsOthers }
         context.metrics.requests += 1
         context.metrics.writes += 1

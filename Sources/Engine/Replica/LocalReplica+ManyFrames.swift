@@ -2,9 +2,10 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Frames that carry many writes or many questions of another node (docs/decisions/0040).
+/// Batched frames, which carry many replica writes or reads from one peer (decision 0040).
 extension LocalReplica {
-    /// Writes that another node coordinates. Those that are simply taken are answered together.
+    /// Merges a batch of writes that a peer coordinates. Accepted writes are acknowledged in one
+    /// batch, and the others individually. Returns false if the frame is malformed.
     mutating func onWrites(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext
     ) -> Bool {
@@ -26,7 +27,8 @@ extension LocalReplica {
         return true
     }
 
-    /// Merges a record that another node or a client has stamped.
+    /// Merges a record whose version was assigned by another node or a client, after checking its
+    /// timestamp for clock skew.
     mutating func mergeForeign(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
@@ -36,8 +38,8 @@ extension LocalReplica {
         return merge(record, hash, expected: nil, ballot: nil, &context)
     }
 
-    /// Questions of another node for versions, or for values. Those that are answered with one go
-    /// back together.
+    /// Serves a peer's batch of version or value reads. Fast-path replies are batched, and the
+    /// others are sent individually. Returns false if the frame is malformed.
     mutating func onReads(
         _ body: UnsafeRawBufferPointer, wantingValues: Bool = false, from peer: NodeID,
         _ context: inout NodeContext
@@ -62,15 +64,15 @@ extension LocalReplica {
         return true
     }
 
-    /// Adds the version or the record of a key to a frame with many, and returns its state.
-    /// Nil, and nothing is added, when the answer needs a `readReply` of its own.
+    /// Appends the key's version or record to a batched reply and returns its state. Returns nil
+    /// and appends nothing if the read needs a separate `readReply` frame.
     @inline(__always)
     mutating func answerInBatch(
         _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
         stamp: HybridClock, to outbox: Outbox, _ context: inout NodeContext
     ) -> ReadAnswer.State? {
         guard context.isOwner(of: hash.partition) else { return nil }
-        // A long value is not worth reading from the disk for nothing.
+        // Avoid loading a value from disk that is too large for a batched reply.
         if wantsValue, store.hasColdValues,
             store.find(key, hash)?.valueLength ?? 0 > Reads.longestOrdinary
         {

@@ -1,11 +1,10 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The one door to this node's store for records that it has a say about: it is one owner among
-/// others, whoever coordinates a write.
+/// Merges writes into the local replica and builds the replies. The same rules apply whether this
+/// node or another one coordinates the write.
 extension LocalReplica {
-    /// Merges a record in its stored form into this node's store: the local replica is just
-    /// another owner.
+    /// Validates and merges an encoded record, with the same checks as for a write from a peer.
     mutating func merge(
         _ record: [UInt8], expected: Version?, ballot: Version? = nil, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
@@ -15,7 +14,7 @@ extension LocalReplica {
             guard let view = RecordView.validated(bytes, checkingCRC: false) else {
                 return .refused(.badRequest)
             }
-            // What others refuse for its stamp, this node must not take either (V3).
+            // Apply the same clock skew check as the other owners do (V3).
             guard context.clock.observe(view.version.clock, at: context.now.wall) else {
                 return .refused(.clockSkew)
             }
@@ -23,16 +22,17 @@ extension LocalReplica {
         }
     }
 
-    /// Changes the last byte of the value, if there is one.
+    /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
     private static func damage(_ record: inout [UInt8]) {
         let value = record.withUnsafeBytes { RecordView(start: $0.baseAddress!).valueStart }
         guard let end = record.lastIndex(of: UInt8(ascii: "\n")), end > value else { return }
         record[end - 1] ^= 1
     }
 
-    /// Merges a record that this node stamped by its clock, and kept back while other owners took
-    /// it. It was above all that was here then, so what is newer now has come since. That counts as
-    /// having overwritten it, unless an operation may have read what was here in between (W2).
+    /// Merges a write that this node coordinates and whose local merge was deferred until other
+    /// owners had accepted it. Its version was above all local versions when assigned, so any newer
+    /// version arrived later. The write then counts as applied and overwritten, unless an atomic
+    /// command may have read the key in between (W2).
     mutating func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
@@ -50,20 +50,21 @@ extension LocalReplica {
         }
     }
 
-    /// What the writer of a version hears when something newer is stored: whether it was here
-    /// before that came decides whether the write has taken effect (W2).
+    /// Returns the reply to a write when a newer version is stored. If this replica held the
+    /// write's version before, the write has been applied and is acknowledged (W2).
     func superseded(_ record: RecordView, by newer: Version, _ context: borrowing NodeContext)
         -> WriteCoordinator.Reply
     {
         switch store.held(record.version) {
         case true?: partitions.countsForQuorum(record.partition) ? .accepted : .held
         case false?: .superseded(newer)
-        // Alone, an owner has seen every write itself.
+        // A single node has seen every write itself.
         case nil: context.isSoleOwner ? .superseded(newer) : .forgotten(newer)
         }
     }
 
-    /// The reply to a write when nothing is stored but all stamps up to `limit` are refused.
+    /// Returns the reply to a write that is rejected because its timestamp is at or below `limit`,
+    /// a purge horizon or an eviction limit.
     func refused(_ record: RecordView, behind limit: HybridClock, _ context: borrowing NodeContext)
         -> WriteCoordinator.Reply
     {
@@ -74,7 +75,8 @@ extension LocalReplica {
         }
     }
 
-    /// A version came with another value than the one that it names here (V2). The first one stays.
+    /// Counts and logs a record that has the stored version but a different value, which violates
+    /// version uniqueness (V2). The stored value is kept.
     func reused(_ record: RecordView, _ context: inout NodeContext) {
         context.metrics.versionsReused += 1
         context.log(
@@ -82,14 +84,14 @@ extension LocalReplica {
             ["partition": .count(record.partition.number), "version": .of(record.version)])
     }
 
-    /// What an owner answers to a write that its fence stops, unless it holds it or something newer
-    /// already (T2).
+    /// Returns the reply to a write below the purge horizon whose version is not the stored one
+    /// (T2).
     func answerBehindFence(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         let stored = store.find(record.key, hash)?.version
-        // It was here, all owners agreed that it is deleted, and it went: as good as held, for
-        // whoever only brings others up to it.
+        // The owners have agreed that this version is deleted, and have purged it. A read repair of
+        // the same version can treat it as stored.
         if stored == nil, expected == record.version,
             record.isPurgeable(behind: fenceTable[record.partition].stable)
         {

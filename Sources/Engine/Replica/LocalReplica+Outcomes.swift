@@ -1,7 +1,8 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// This node as one of the owners that are asked.
+/// The replica's side of outcome recovery, which determines whether a forwarded atomic command was
+/// applied after its proposer failed to reply.
 extension LocalReplica {
     mutating func reclaim(
         _ message: ReclaimMessage, for peer: NodeID, _ context: borrowing NodeContext
@@ -21,7 +22,8 @@ extension LocalReplica {
         return .taken(version, response: version == kept?.version ? kept?.response ?? [] : [])
     }
 
-    /// Whether this node stores the version or has stored it; nil when it has forgotten.
+    /// Whether this replica stores or has stored the version; nil if its version history no longer
+    /// covers it.
     func hasTaken(_ version: Version, on key: Key, _ partition: Partition) -> Bool? {
         let stored = key.bytes.withUnsafeBytes { bytes in
             store.find(bytes, store.hash(of: bytes, partition: partition))?.version
@@ -29,8 +31,9 @@ extension LocalReplica {
         return stored == version ? true : store.held(version)
     }
 
-    /// Keeps what a leader sends with a record that operations of other nodes have made. When one
-    /// of them is done anew meanwhile, a record that never was here is refused with this answer.
+    /// Caches the replies to forwarded commands that a proposer sends along with their resulting
+    /// record. Returns a rejection if one of the commands has been revoked by an outcome query and
+    /// the record is not known to have been stored here, since the command may be executed again.
     mutating func keepAnswers(
         _ answers: UnsafeRawBufferPointer, of record: RecordView, _ context: borrowing NodeContext
     ) -> WriteCoordinator.Reply? {

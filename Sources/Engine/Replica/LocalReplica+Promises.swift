@@ -2,11 +2,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// What this node promises as one of the owners that operations ask (C2).
+/// The Paxos acceptor role of a replica, for atomic commands and transactions (C2).
 extension LocalReplica {
-    /// Whether the operation with this ballot may build on what this node shows it. Its stamp is
-    /// later than that of all operations before, so that it can serve as a fencing token. A node
-    /// that recovers promises nothing, and its answer does not count.
+    /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
+    /// must be above the key's version and the purge horizon, so that it can also serve as a
+    /// fencing token. A recovering replica or a non-owner returns true without promising, because
+    /// its read reply does not count.
     mutating func grant(
         _ promise: PromiseMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
         _ context: inout NodeContext
@@ -23,7 +24,8 @@ extension LocalReplica {
         return record(promise, on: Key(Array(key)), hash, context)
     }
 
-    /// What a promise makes of a record; nil when it is merged like any other.
+    /// Returns `.promised` if the outstanding promise blocks the record, or nil if the record can
+    /// be merged normally.
     func answer(
         _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
     ) -> WriteCoordinator.Reply? {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 package import GrepvineStorage
 import GrepvineTransport
 
-/// This node as one replica of the partitions that it owns.
+/// This node's replica of the partitions that it owns.
 ///
 /// Records, purge horizons, promises and the write-ahead log must change together, so every change
 /// to them is in this file and the rest of the node can only read them. The extensions in other
@@ -60,8 +60,9 @@ extension LocalReplica {
             if !awaited.isEmpty, !record.isTombstone, awaited.contains(hash) {
                 context.events.append(.arrived(hash))
             }
-            // Also a later operation ends it, however it comes: what that has made does not contain
-            // the one that was promised, which must not count as written over any more.
+            // A later atomic command's write also ends the promise, however it arrives. Its result
+            // does not include the promised command, so that command's write must not be
+            // acknowledged as applied and overwritten.
             if let promise,
                 promise == record.version || ballot == record.version
                     || promise < record.version && record.version.isOperation
@@ -71,7 +72,8 @@ extension LocalReplica {
                 promises.took(record.version, of: hash)
             }
             return partitions.countsForQuorum(hash.partition) ? .accepted : .held
-        // What came over the operation's write is newer, and nothing else came in since it read.
+        // Only newer writes have arrived since the atomic command's read, so its write counts as
+        // applied and then overwritten.
         case .superseded where promise == record.version:
             promises.end(upTo: record.version, of: hash)
             store.noteOvertaken(record.version)
@@ -79,14 +81,15 @@ extension LocalReplica {
         case .differing:
             reused(record, &context)
             return .refused(.badRequest)
-        // Something as new or newer was here: a hint has nothing to bring.
+        // A version at least as new was evicted here, so the write needs no hint.
         case .evicted(let limit): return refused(record, behind: limit, context)
         case .superseded(let version):
             return context.configuration.plantedBug == .countSupersededAsAck
                 ? .accepted : superseded(record, by: version, context)
         case .overloaded:
             context.metrics.overloaded += 1
-            // Others may take it later than they compare with this node.
+            // Other owners may accept this write after their next comparison with this node, hence
+            // the delay.
             noteMissed(record.partition, delay: context.configuration.repair.settling, context)
             return .overloaded
         }
@@ -117,14 +120,14 @@ extension LocalReplica {
             merged.isWhole = false
             return
         }
-        // A stamp too far ahead waits until this node's time has come near it (V3). Until then the
-        // partition is not what the peer acknowledged, and neither without memory.
+        // A timestamp too far ahead is skipped until the local clock approaches it (V3). The copy
+        // is then incomplete, as it is when the store is full.
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             merged.isWhole = false
             return
         }
         let hash = store.hash(of: record.key, partition: record.partition)
-        // It comes again once the operation that it would disturb is over (C2).
+        // A promise blocks this record. It is copied again after the atomic command has ended (C2).
         let promise = promises.isEmpty ? nil : promises.ballot(of: hash)
         if let promise, record.version < promise {
             merged.isWhole = false
@@ -220,7 +223,8 @@ extension LocalReplica {
 
 // Promises.
 extension LocalReplica {
-    /// Makes a promise and logs it. False if a higher ballot was promised or the log is full.
+    /// Makes a promise and logs it. Returns false if a higher ballot was promised or the log is
+    /// full.
     mutating func record(
         _ promise: PromiseMessage, on key: Key, _ hash: KeyHash, _ context: borrowing NodeContext
     ) -> Bool {
@@ -252,8 +256,8 @@ extension LocalReplica {
 
 // Corrupt records.
 extension LocalReplica {
-    /// The record of a key for somebody who wants its value, too. One that the disk has damaged is
-    /// gone with that, and the other owners give it back.
+    /// Returns a key's record, loading its value from disk if necessary. A corrupt record is
+    /// dropped and reported as nil, and its partition is recovered from the other owners.
     mutating func load(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: inout NodeContext)
         -> RecordView?
     {
@@ -262,14 +266,15 @@ extension LocalReplica {
         return nil
     }
 
-    /// Records that the disk has damaged go, so that the other owners give them back.
+    /// Drops corrupt records and starts recovering their partitions from the other owners.
     mutating func drop(_ damaged: [Key], _ context: inout NodeContext) {
         guard !damaged.isEmpty else { return }
         for key in damaged { store.dropDamaged(key) }
         repairDamage(&context)
     }
 
-    /// Somebody came across damage in a segment on the disk.
+    /// Salvages an on-disk segment in which corruption was found, and recovers the affected
+    /// partitions.
     mutating func salvage(_ serial: UInt64, _ context: inout NodeContext) {
         store.salvage(serial: serial)
         repairDamage(&context)
@@ -280,7 +285,8 @@ extension LocalReplica {
         recover(damaged, &context)
     }
 
-    /// Verifies every record of a partition. If one was corrupt, the caller must call `lacks`.
+    /// Verifies every record of a partition. If one was corrupt, the caller must call
+    /// `markDataLost`.
     mutating func scrub(_ partition: Partition) -> ScrubOutcome { store.scrub(partition) }
 }
 
@@ -299,7 +305,8 @@ extension LocalReplica {
 
     /// Merges the eviction history of another owner.
     ///
-    /// - Parameter names: the keys that the other owner stores; nil if they are the same as here.
+    /// - Parameter keyHashes: the keys that the other owner stores; nil if they are the same as
+    ///   here.
     mutating func learn(
         _ evictions: EvictionList, of partition: Partition, holding names: Set<UInt64>?
     ) {
@@ -357,21 +364,21 @@ extension LocalReplica {
         persistence.checkpointWasWritten(noted, &context)
     }
 
-    /// Starts remembering overwritten versions from now on. An earlier life may have held any
-    /// version up to its latest stamp. If that stamp is lost, it may have been as late as now, so
-    /// this node must know what time it is.
+    /// Starts the version history after a restart. A previous boot may have held any version up to
+    /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
+    /// history cannot start until the cluster time is known.
     mutating func rememberFromNow(_ context: borrowing NodeContext) {
         if persistence.isWhole { return remember(after: persistence.restored) }
         persistence.lacksHistory = !context.time.isKnown
         guard context.time.isKnown else { return remember(after: HybridClock(rawValue: .max)) }
-        // `now` may still be what the own clock says, which was found to be wrong a moment ago.
+        // `context.now` may still come from a local clock that was just found to be wrong.
         var time = context.time
         let present = max(time.moment(context.now).wall, context.clock.latest.wall)
         remember(after: HybridClock(present + VersionClock.tolerance))
     }
 
-    /// What other owners and coordinators will ask for is kept from now on: which versions made
-    /// room for others, and what operations have answered. Up to `start` some may have come before.
+    /// Starts recording overwritten versions and replies to atomic commands, which other owners and
+    /// coordinators may query. Both histories are incomplete for timestamps up to `start`.
     mutating func remember(after start: HybridClock) {
         store.rememberPast(after: start)
         keptAnswers.begin(after: start)

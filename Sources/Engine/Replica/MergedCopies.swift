@@ -1,16 +1,17 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What copies from other owners brought.
+/// The result of merging a page of records copied from another owner by anti-entropy or recovery.
 struct MergedCopies {
     var accepted = 0
-    /// Every record is here now, or something newer.
+    /// Whether every record was merged or was already superseded or evicted here.
     var isWhole = true
-    /// Names of the keys that the sender holds, when they were asked for.
+    /// Hashes of the keys in the page, if the caller asked to collect them.
     var names: Set<UInt64> = []
-    /// What this node knows to be let go of, for the sender to let go of it as well.
+    /// Encoded eviction notices for records that this node has evicted, so that the sender evicts
+    /// them too.
     var decisions: [UInt8] = []
-    /// A record found no room.
+    /// Whether a record was rejected because the store is full.
     var isFull = false
 
     var result: FetchResult {
@@ -20,9 +21,9 @@ struct MergedCopies {
 }
 
 extension LocalReplica {
-    /// Merges records that another owner sent when it stood at `marks`, back to back; nil when the
-    /// bytes are not whole records of partitions that are accepted, and then those before are
-    /// merged.
+    /// Merges concatenated records from another owner, whose purge horizons were `horizons` when it
+    /// sent them. Returns nil at the first record that is malformed or belongs to an unexpected
+    /// partition; the records before it remain merged.
     mutating func mergeCopies(
         _ bytes: UnsafeRawBufferPointer, from marks: MarkList, naming: Bool = false,
         accepts: (Partition) -> Bool, _ context: inout NodeContext

@@ -2,20 +2,21 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineTransport
 
-/// Partitions in which this owner is behind: it may lack writes that others have acknowledged,
-/// because it was away, stood still or had no room. Quorums need not care. Whatever asks one owner
-/// alone goes to another one until this node has seen that it holds what they hold (G2).
+/// Tracks the partitions in which this replica may lack acknowledged writes because it was down,
+/// paused or full. Quorum operations tolerate this. Single-replica queries such as grep use another
+/// owner until a comparison shows that this replica has caught up (G2, decision 0046).
 struct MissedWrites {
+    /// The period in which a partition may have missed writes, and the progress in catching up.
     private struct Gap {
-        /// What may be missing was acknowledged before this.
+        /// Any missing write was acknowledged before this time.
         var end: Instant
-        /// Owners that held the same later.
+        /// The owners that this replica has matched since `end`.
         var equals: [NodeID] = []
     }
 
     private var gaps: [Partition: Gap] = [:]
 
-    /// When to compare with other owners again, and how long to wait after that.
+    /// The time of the next comparison with the other owners, and the backoff after it.
     private var nextComparison = Instant.start
     private var pause = Self.shortestPause
 
@@ -31,12 +32,12 @@ struct MissedWrites {
         gaps[partition] = Gap(end: max(end, gaps[partition]?.end ?? end))
     }
 
-    /// What is missing can be had now.
+    /// Makes a comparison due immediately and resets the backoff.
     mutating func compareSoon() { (nextComparison, pause) = (.start, Self.shortestPause) }
 
-    /// This node holds all that another owner held at a time.
+    /// Records that this replica has everything that `owner` had at `time`.
     ///
-    /// - Parameter needed: how many must say so before nothing can be missing.
+    /// - Parameter needed: how many owners must match before the partition has caught up.
     mutating func confirm(
         _ partition: Partition, by owner: NodeID, at time: Instant, needed: Int
     ) {
@@ -54,7 +55,7 @@ struct MissedWrites {
         gaps = gaps.filter { !isOver($0.key) }
     }
 
-    /// True when it is time to compare with the other owners.
+    /// Returns true if a comparison with the other owners is due, and schedules the next one.
     mutating func takeComparison(now: Instant) -> Bool {
         guard !gaps.isEmpty, nextComparison <= now else { return false }
         nextComparison = now + pause

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// What the local replica may answer for one partition.
+/// The state of one partition on the local replica, which determines the requests that it may
+/// serve.
 enum PartitionState: Equatable {
     /// The topology does not list this node as an owner.
     case notOwned
@@ -9,10 +10,10 @@ enum PartitionState: Equatable {
     ///
     /// With `hasMissedWrites` it will still be catching up when recovery ends.
     case recovering(hasMissedWrites: Bool)
-    /// The replica has all that it acknowledged and counts towards quorums. It may lack writes that
-    /// other owners acknowledged, so a grep or SCAN prefers another owner (G2).
+    /// The replica has every write that it acknowledged and counts towards quorums. It may lack
+    /// writes that other owners acknowledged, so a grep or SCAN prefers another owner (G2).
     case catchingUp
-    /// The replica can answer alone.
+    /// The replica counts towards quorums and can also serve single-replica queries such as grep.
     case inSync
 
     var countsForQuorum: Bool { self == .inSync || self == .catchingUp }

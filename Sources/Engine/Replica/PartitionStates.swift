@@ -33,8 +33,8 @@ struct PartitionStates {
     /// Partitions that may lack writes which other owners acknowledged.
     var behindCount: Int { missed.count }
 
-    /// Follows a topology. All partitions of the first one start in sync; those that a later one
-    /// adds start recovering.
+    /// Applies a topology. All partitions of the first topology start in sync; partitions that a
+    /// later one adds start recovering.
     mutating func adopt(_ topology: Topology, as node: NodeID) {
         guard hasTopology else {
             recovery = RecoveryTracker(node: node, topology: topology, isRecovering: false)
@@ -57,7 +57,7 @@ extension PartitionStates {
 
     mutating func beginRecovery(of partition: Partition) { recovery?.forget(partition) }
 
-    /// The copies that recovery still needs, at most `limit`.
+    /// Returns up to `limit` partition copies that recovery still needs.
     func pendingCopies(limit: Int, isReachable: (NodeID) -> Bool) -> [RecoveryTracker.Exchange] {
         recovery?.pending(limit: limit, isReachable: isReachable) ?? []
     }
@@ -75,7 +75,7 @@ extension PartitionStates {
         missed.note(partition, before: end)
     }
 
-    /// Records that the replica has all that `owner` had at `time`.
+    /// Records that the replica has everything that `owner` had at `time`.
     ///
     /// - Parameter needed: how many owners must match before the partition is in sync.
     mutating func matched(
@@ -86,7 +86,7 @@ extension PartitionStates {
 
     mutating func compareSoon() { missed.compareSoon() }
 
-    /// True when it is time to compare with the other owners.
+    /// Returns true if a comparison with the other owners is due, and schedules the next one.
     mutating func takeComparison(now: Instant) -> Bool { missed.takeComparison(now: now) }
 
     /// Records that the node is isolated now, and returns for how long it has been.

@@ -1,6 +1,7 @@
-// Messages that carry many operations, each behind its number (docs/decisions/0040).
+// The batch messages of the fast path (decision 0040). Each item in a batch starts with its 8-byte
+// request ID.
 
-/// `writes`: records in their stored form.
+/// `writeBatch`: records for a replica to store, in their storage encoding.
 enum WritesMessage: PeerMessage {
     static let kind = PeerKind.writes
 
@@ -11,7 +12,7 @@ enum WritesMessage: PeerMessage {
     }
 }
 
-/// `written`: the writes that the owner has accepted.
+/// `writeBatchReply`: the IDs of the writes that the replica accepted.
 enum WrittenMessage: PeerMessage {
     static let kind = PeerKind.written
 
@@ -22,7 +23,7 @@ enum WrittenMessage: PeerMessage {
     }
 }
 
-/// `reads`: keys whose versions are wanted, each behind its length.
+/// `versionBatch`: requests the versions of a list of length-prefixed keys.
 enum ReadsMessage: PeerMessage {
     static let kind = PeerKind.reads
 
@@ -33,7 +34,7 @@ enum ReadsMessage: PeerMessage {
     }
 }
 
-/// `versions`: the version of each key, 16 bytes.
+/// `versionBatchReply`: the 16-byte version of each requested key.
 enum VersionsMessage: PeerMessage {
     static let kind = PeerKind.versions
 
@@ -44,7 +45,7 @@ enum VersionsMessage: PeerMessage {
     }
 }
 
-/// `gets`: keys whose values are wanted, each behind its length.
+/// `readBatch`: requests the values of a list of length-prefixed keys.
 enum GetsMessage: PeerMessage {
     static let kind = PeerKind.gets
 
@@ -55,7 +56,7 @@ enum GetsMessage: PeerMessage {
     }
 }
 
-/// `values`: the records of the keys that have a value.
+/// `readBatchReply`: the records of the requested keys that have a value.
 enum ValuesMessage: PeerMessage {
     static let kind = PeerKind.values
 

@@ -2,15 +2,15 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The reads or writes of one frame, gathered so that their records are fetched from memory
-/// together. One batch is used again and again, so that no frame allocates.
+/// The reads or writes of one frame, collected so that their records can be prefetched into the CPU
+/// cache. The batch is reused, so that handling a frame does not allocate.
 struct FrameBatch {
     private var items: [(id: UInt64, bytes: UnsafeRawBufferPointer)] = []
     private var keys: [RecordStore.Prefetch] = []
 
     var indices: Range<Int> { items.indices }
 
-    /// - Parameter bytes: the key or record in the frame, if it has one.
+    /// - Parameter bytes: The item's key or record within the frame, if it has one.
     mutating func append(
         _ id: UInt64, _ key: RecordStore.Prefetch,
         bytes: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -19,7 +19,8 @@ struct FrameBatch {
         keys.append(key)
     }
 
-    /// Appends the records of a `writes` frame. False for other bytes, or too many items.
+    /// Appends the records of a `writeBatch` frame. Returns false if the body is malformed or
+    /// exceeds `maxItems`.
     mutating func append(
         records body: UnsafeRawBufferPointer, most: Int = .max, for store: borrowing RecordStore
     )
@@ -36,7 +37,8 @@ struct FrameBatch {
         return offset == body.count
     }
 
-    /// Appends the keys of a `reads` or `gets` frame. False for other bytes, or too many items.
+    /// Appends the keys of a `versionBatch` or `readBatch` frame. Returns false if the body is
+    /// malformed or exceeds `maxItems`.
     mutating func append(
         keys body: UnsafeRawBufferPointer, wantingValues: Bool, most: Int = .max,
         for store: borrowing RecordStore
@@ -50,7 +52,7 @@ struct FrameBatch {
         return reader.isAtEnd
     }
 
-    /// An item whose record is on its way from memory. Ask for them in their order.
+    /// Returns an item and advances prefetching. Items must be requested in order.
     func item(
         _ index: Int, in store: borrowing RecordStore
     ) -> (id: UInt64, hash: KeyHash, bytes: UnsafeRawBufferPointer) {
@@ -58,7 +60,8 @@ struct FrameBatch {
         return (items[index].id, keys[index].hash, items[index].bytes)
     }
 
-    /// An empty batch with the memory of this one; put it back afterwards.
+    /// Moves this batch's storage into an empty batch and returns it. Assign it back after use to
+    /// keep the storage.
     mutating func take() -> FrameBatch {
         var batch = FrameBatch()
         swap(&batch, &self)

@@ -1,11 +1,12 @@
 import GrepvineDistCore
 
 extension Node {
-    /// Every write that this node stamped below this has reached all of its owners, or has been
-    /// given up, which is then a difference between them like any other (T1).
+    /// The timestamp below which this node has no write in flight. The purge horizon never passes
+    /// it (T1).
     ///
-    /// Hints need no say here: behind the fence they are refused, and all owners reconcile what any
-    /// of them took.
+    /// Every earlier write from this node has reached all of its replicas, or has been abandoned
+    /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject hints below
+    /// the purge horizon, and reconcile any that one of them accepted.
     var watermark: HybridClock {
         var lowest = max(context.clock.latest, HybridClock(context.now.wall))
         let oldest = writes.ordinary.oldest.map { writes.ordinary[$0].version.clock }

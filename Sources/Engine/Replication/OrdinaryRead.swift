@@ -1,26 +1,28 @@
 import GrepvineDistCore
 
-/// A read of a client that goes its ordinary way (docs/decisions/0040).
+/// State of a client's read on the fast path (decision 0040).
 struct OrdinaryRead {
     let request: RequestID
     let hash: KeyHash
     let level: Consistency
     let began: Instant
     let deadline: Instant
-    /// When the answers take longer than usual, and one more owner is asked; never once it was.
+    /// When to send a hedged request to one more replica; `distantFuture` if no hedge is pending.
     var late = Instant.distantFuture
-    /// How many other owners must answer.
+    /// Number of replies required from other replicas.
     let needed: Int
-    /// This node owns the key and reads the value itself; others only say their version.
+    /// Whether this node owns the key. If so, it reads the value locally, and the other replicas
+    /// return only versions.
     let isOwn: Bool
-    /// A GET of a Redis client, which takes a plain reply.
+    /// Whether the read is a Redis GET, whose reply can go through `FastPathReplies`.
     let isPlain: Bool
-    /// What the owners that have answered store: all the same.
+    /// The version on which all replies so far agree.
     private(set) var version: Version?
-    /// Where `Reads.found` keeps the value until enough owners have said the same version.
+    /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
+    /// matching versions.
     var value: FoundValues.Index?
-    /// By their place among the owners of the key: those that were asked, those of them that were
-    /// asked for the value, and those that have answered.
+    /// Bit sets indexed by position in the key's owner list: the replicas that were queried, those
+    /// queried for the value, and those that have replied.
     private(set) var asked: UInt16 = 0
     private var askedForValue: UInt16 = 0
     private var answered: UInt16 = 0
@@ -43,7 +45,8 @@ struct OrdinaryRead {
 
     func awaits(_ place: Int) -> Bool { (asked & ~answered) >> UInt16(place) & 1 == 1 }
 
-    /// Whoever was asked for the value has not answered.
+    /// Whether the read needs the value from another replica, and none that was asked for it has
+    /// replied.
     var awaitsValue: Bool { !isOwn && askedForValue & answered == 0 }
 
     mutating func ask(_ place: Int, forValue: Bool) {
@@ -51,7 +54,8 @@ struct OrdinaryRead {
         if forValue { askedForValue |= 1 << UInt16(place) }
     }
 
-    /// False when the owner stores another version than those before.
+    /// Records a replica's reply. Returns false if its version differs from that of earlier
+    /// replies.
     mutating func note(_ version: Version, by place: Int) -> Bool {
         guard self.version ?? version == version else { return false }
         self.version = version
@@ -59,14 +63,15 @@ struct OrdinaryRead {
         return true
     }
 
-    /// So many have answered as are needed, and one of them knows what value there is, if any.
+    /// Whether enough replicas have replied, and the value is either local or has been returned by
+    /// one of them.
     var isComplete: Bool {
         answered.nonzeroBitCount >= needed && (isOwn || askedForValue & answered != 0)
     }
 }
 
-/// Values of other owners that wait until a second one says their version. Kept apart from the
-/// reads, which are copied all the time.
+/// Values returned by other replicas, held until enough replicas confirm their version. They are
+/// stored outside `FastRead`, so that it stays cheap to copy.
 struct FoundValues {
     typealias Index = Int32
 

@@ -1,21 +1,21 @@
 import GrepvineDistCore
 
-/// A write of a client at QUORUM that goes its ordinary way (docs/decisions/0040).
+/// State of a client's QUORUM write on the fast path (decision 0040).
 struct OrdinaryWrite {
     let request: RequestID
     let version: Version
     let hash: KeyHash
     let began: Instant
     let deadline: Instant
-    /// How many nodes own the key.
+    /// Number of replicas of the key.
     let owners: Int
-    /// This node's bit of `holders`; 0 unless it is an owner.
+    /// This node's bit in `holders`; 0 if it does not own the key.
     private let own: UInt16
-    /// A SET of a Redis client, which takes a plain reply.
+    /// Whether the write is a Redis SET, whose reply can go through `FastPathReplies`.
     let isPlain: Bool
-    /// The owners that have the record, one bit for each position in the owner list.
+    /// The replicas that have stored the record, one bit per position in the owner list.
     private var holders: UInt16 = 0
-    /// The client has its answer.
+    /// Whether the reply has been sent to the client.
     private(set) var isAnswered = false
 
     init(
@@ -32,26 +32,27 @@ struct OrdinaryWrite {
         self.isPlain = isPlain
     }
 
-    /// This node is an owner, and takes the record last.
+    /// Whether this node owns the key. If so, it stores the record last.
     var isOwn: Bool { own != 0 }
 
-    /// Owners that must have it before the client is answered.
+    /// Number of replicas that must store the record before the client gets its reply.
     var needed: Int { Consistency.quorum.required(of: owners) }
 
     func isHeld(by place: Int) -> Bool { holders >> UInt16(place) & 1 == 1 }
 
-    /// Every owner has the record, and the client knows.
+    /// Whether every replica has the record and the client has its reply.
     var isOver: Bool { isAnswered && holders.nonzeroBitCount == owners }
 
-    /// An owner has the record. True when the client can be answered now, but for what this node
-    /// itself has to say.
+    /// Records a replica's acknowledgement. Returns true if it completes the quorum, counting the
+    /// local write that is still to come if this node is an owner.
     mutating func note(holder place: Int) -> Bool {
         guard !isHeld(by: place) else { return false }
         holders |= 1 << UInt16(place)
         return !isAnswered && holders.nonzeroBitCount == needed - (isOwn ? 1 : 0)
     }
 
-    /// This node has taken the record, if it is an owner, and has told the client.
+    /// Records that the client has its reply and that this node, if it is an owner, has stored the
+    /// record.
     mutating func answered() {
         holders |= own
         isAnswered = true

@@ -1,83 +1,92 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A read that waits for owners.
+/// State of a read on the general path that is waiting for replicas.
 struct PendingRead {
-    /// What follows when the level is reached or cannot be.
+    /// The reason for a read, which determines how its outcome is handled.
     enum Purpose {
-        /// The others asked the same on the same connection, one after the other.
+        /// A client's GET, and any identical GETs pipelined directly after it, which share the
+        /// reply.
         case get(RequestID, [RequestID])
-        /// A tombstone is written, and the answer tells whether there was a value.
+        /// A delete. It writes a tombstone after the read, and reports whether the key had a value.
         case delete(RequestID, Consistency, retrying: Version?)
-        /// The value is written again under another expiry.
+        /// A change of expiry, which rewrites the value that was read.
         case expire(ExpiryChange)
-        /// A set that needs to know first what is there, for the expiry that it keeps or for its
-        /// place above it.
+        /// A SET that reads first, to preserve the key's expiry or to choose a version above the
+        /// stored one.
         case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
-        /// Operations on the key build on it.
+        /// The read of a Paxos round of atomic commands on the key.
         case operation
-        /// A program needs it, which keeps others away until it has decided what to write.
+        /// A transaction's read. With a commit record ID, it places an intent that excludes other
+        /// writers until the transaction is resolved.
         case program(UInt64, CommitRecord.ID?)
-        /// The leader of an operation was lost, and what it wrote is to be with a majority.
+        /// A read that repairs the write of a failed proposer onto a majority, during outcome
+        /// recovery.
         case reclaimed(UInt64)
-        /// An operation needs a piece of a list, by its name.
+        /// The read of a chunk that a command needs, given by the collection's key and the chunk's
+        /// name.
         case piece(Key, [UInt8])
-        /// An owner has something newer than a write that is under way.
+        /// A read that determines the outcome of a write for which a replica has reported a newer
+        /// version.
         case opposed(UInt64)
     }
 
     let key: Key
     let partition: Partition
     var coordinator: ReadCoordinator
-    /// Owners that answer promise to take nothing older than this version (C2).
+    /// If set, the read is a Paxos prepare: replicas that reply promise to accept no lower version
+    /// (C2).
     let ballot: Version?
     let purpose: Purpose
     let deadline: Instant
-    /// When it began; nil once more questions were sent, because then nobody knows which of them an
-    /// answer answers.
+    /// When the first requests were sent, for latency samples. Nil after a retransmission or hedge,
+    /// which makes samples ambiguous.
     var began: Instant?
-    /// Questions that were sent and not answered.
+    /// Requests to replicas that have no reply yet.
     var asked: [ReadCoordinator.Ask] = []
     var isAnswered = false
-    /// Bytes of the values that came so far, and of one that is expected from another owner.
+    /// Size in bytes of the values received so far, plus an estimate for a value that is expected
+    /// from another node.
     var bytes = 0
 }
 
-/// A change of expiry: a value is read and written again directly above the version that was read,
-/// so that any new value or delete of the key wins over it.
+/// A request to change a key's expiry. The value is read and then rewritten with a version
+/// immediately above the one read, so that any new value or delete wins over it.
 struct ExpiryChange {
     let request: RequestID
     let expiration: Expiration
     let level: Consistency
 }
 
-/// What a write changes, before it has a version.
+/// The content of a write before it is assigned a version.
 struct Mutation {
     var key: Key
     var kind = RecordKind.value
     var expiry: WallTime?
-    /// In place of an expiry: how long after its stamp it expires. So all who write it under one
-    /// version mean the same record (V2).
+    /// A relative expiry, which overrides `expiry`. It counts from the version's timestamp, so that
+    /// every retry under that version produces an identical record (V2).
     var lifetime: Duration?
     var contentType = ContentType.bytes
     var value: [UInt8] = []
     var place = Place.now
 
-    /// Which version the write gets.
+    /// How the version of a write is chosen.
     enum Place: Hashable {
-        /// What this node's clock says.
+        /// A new version from this node's clock.
         case now
-        /// A version from this node's clock, above the one that a majority of the owners showed.
+        /// A new version from this node's clock, which should exceed the given result of a quorum
+        /// read.
         case above(Version)
-        /// Directly above this one, which a majority of the owners showed: the same value, changed.
+        /// The version immediately above the given result of a quorum read, for rewriting the same
+        /// value.
         case changing(Version)
-        /// That of an earlier attempt that may have happened (W4).
+        /// The version of an earlier attempt that may have been applied (W4).
         case again(Version)
     }
 }
 
 extension PendingRead {
-    /// What owners promise that answer; nil for a read that only reads.
+    /// The Paxos prepare message for this read; nil if the read has no ballot.
     var promise: PromiseMessage? {
         var program: CommitRecord.ID?
         if case .program(_, let id) = purpose { program = id }

@@ -1,68 +1,73 @@
 import GrepvineDistCore
 
-/// A write that waits for owners, or whose answer is given and the last owners still count.
+/// State of a write on the general path. It remains after the client's reply, while
+/// acknowledgements from the remaining replicas are expected.
 struct PendingWrite {
-    /// What follows when the level is reached or cannot be.
+    /// The reason for a write, which determines how its outcome is handled.
     enum Purpose {
         case client(RequestID, existed: Bool)
-        /// Once more under the version of an earlier attempt (W4).
+        /// A client's retry under the version of an earlier attempt that may have been applied
+        /// (W4).
         case retry(RequestID, existed: Bool)
         case readRepair(ReadRepair)
-        /// What operations on the key have made of it.
+        /// The accept phase of a Paxos round of atomic commands on the key.
         case operation(Key)
-        /// A piece of a list, which must be there before the list names it, with the ballot of the
-        /// operation that has made it.
+        /// A new chunk, which must be stored before its collection references it. Carries the
+        /// collection's key and the round's ballot.
         case piece(Key, Version)
-        /// What a program has made of a key, or its commit record.
+        /// The write of one of a transaction's keys, or of its commit record.
         case program(UInt64)
-        /// What a program had decided that its node has not written.
+        /// A write that completes a committed transaction on behalf of its failed coordinator.
         case decided(CommitRecord.ID)
-        /// A commit record that nobody needs any more.
+        /// The deletion of an obsolete commit record or chunk. The outcome is ignored.
         case cleanup
     }
 
     var coordinator: WriteCoordinator
-    /// The record in its stored form, under the version of the attempt.
+    /// The record in its storage encoding, with the version of the current attempt.
     var record: [UInt8]
     let partition: Partition
-    /// How long after its stamp it expires, when that was asked for.
+    /// The relative expiry, if one was requested. It counts from the version's timestamp.
     var lifetime: Duration?
     let purpose: Purpose
     let deadline: Instant
-    /// When the attempt was sent; nil once it was sent again.
+    /// When the attempt was sent, for latency samples; nil after a retransmission.
     var began: Instant?
     var isAnswered = false
-    /// The version was stamped when the write began, and is not one that stands for an older one.
+    /// Whether the version was assigned when the write began. False for read repairs and expiry
+    /// changes, whose timestamps are old.
     var isNew = true
-    /// The ballot of the write's operation: promises made to it do not block the write (C2).
+    /// The ballot of the command that issued the write. Promises made for this ballot do not block
+    /// the write (C2).
     var ballot: Version?
-    /// Owners that wait for an operation are about to be asked again.
+    /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
     var asksAgain = false
-    /// A read is under way that tells how it ends.
+    /// Whether a quorum read is in flight to determine the write's outcome.
     var isLooking = false
-    /// What operations of other nodes have answered that made the record (C6).
+    /// The encoded replies to the forwarded commands that produced the record, for the replicas'
+    /// `ReplyCache` (C6).
     var answers: [UInt8] = []
 }
 
 extension PendingWrite {
-    /// Brings an owner up to what is known to have been written.
+    /// Whether the write is a read repair, which copies an existing record to a stale replica.
     var isRepair: Bool { if case .readRepair = purpose { true } else { false } }
 
     fileprivate var unansweredBytes: Int { isAnswered ? 0 : record.count }
 }
 
 extension Dictionary {
-    /// What a busy moment took goes once nothing is left of it.
+    /// Frees the storage left by a load spike, once the dictionary is empty.
     mutating func giveBackRoom() {
         if isEmpty, capacity > 512 { self = [:] }
     }
 }
 
-/// Every write that is under way, by the id of its attempt, with a bound on count and bytes (W6).
+/// The general-path writes in flight, by attempt ID. Their number and total size are bounded (W6).
 struct PendingWrites {
     private var table: [UInt64: PendingWrite] = [:]
     private(set) var bytes = 0
-    /// Bytes of the writes that a client still waits for.
+    /// Total size in bytes of the writes whose outcome has not been reported yet.
     private(set) var unansweredBytes = 0
 
     var count: Int { table.count }
@@ -73,7 +78,7 @@ struct PendingWrites {
 
     mutating func giveBackRoom() { table.giveBackRoom() }
 
-    /// Half of the room is taken.
+    /// Whether more than half of the count limit or the byte limit is in use.
     func isCrowded(_ limits: NodeLimits) -> Bool {
         table.count > limits.pendingOperations / 2 || bytes > limits.pendingBytes / 2
     }
@@ -93,7 +98,7 @@ struct PendingWrites {
         return write
     }
 
-    /// Changes one write in place.
+    /// Mutates one write in place. Returns nil if the ID is unknown.
     mutating func update<Result>(
         _ id: UInt64, _ change: (inout PendingWrite) -> Result
     ) -> Result? {
@@ -103,8 +108,9 @@ struct PendingWrites {
         return change(&table.values[index])
     }
 
-    /// The lowest stamp of a client's write that some owner may still lack. Repairs and changed
-    /// expiries carry old stamps: behind a fence they are refused, and stamped above it.
+    /// The lowest timestamp of a new write that a replica may still lack. Read repairs and expiry
+    /// changes are excluded: they carry old timestamps, and below the purge horizon they are
+    /// rejected or retried above it.
     var lowestStamp: HybridClock? {
         var lowest: HybridClock?
         for write in table.values where write.isNew {
@@ -114,9 +120,9 @@ struct PendingWrites {
         return lowest
     }
 
-    /// Some client still waits.
+    /// Whether the outcome of any write has not been reported yet.
     var hasUnanswered: Bool { table.values.contains { !$0.isAnswered } }
 
-    /// Ascending, so that no hash order reaches an effect.
+    /// The attempt IDs in ascending order, so that effects do not depend on hash order.
     var ids: [UInt64] { table.keys.sorted() }
 }

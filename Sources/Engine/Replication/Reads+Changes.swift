@@ -1,9 +1,10 @@
 import GrepvineDistCore
 
-/// What follows from a read that a client has asked for in order to change something.
+/// The write step of requests that read the key first: deletes and expiry changes.
 extension Reads {
-    /// A tombstone, also where nothing was found: a write that timed out may be with an owner that
-    /// was not asked, or on its way, and must not appear afterwards.
+    /// Writes a tombstone, even if the read found no value. An earlier write that timed out may
+    /// still be in flight, or be stored on a replica that was not read, and must not appear after
+    /// the delete.
     mutating func delete(
         _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, level: Consistency,
         retrying: Version?, _ id: RequestID, _ context: inout NodeContext
@@ -20,7 +21,8 @@ extension Reads {
                 deadline: read.deadline))
     }
 
-    /// Above what a majority showed. A reader at ONE has not asked one.
+    /// Chooses the version for a write that follows `read`: above the highest version that a quorum
+    /// returned. A read at ONE has no quorum, so the write then relies on the clock.
     func place(after read: PendingRead, _ context: borrowing NodeContext) -> Mutation.Place {
         read.coordinator.level == .one ? .now : .above(read.coordinator.highest)
     }

@@ -1,29 +1,30 @@
 import GrepvineDistCore
 
-/// What a node needs to ask one more owner of a read that takes long (R3).
+/// Timers and budget for hedged reads, which query one more replica when a read is slow (R3).
 struct Hedging {
-    /// Reads that are coordinated one by one, by the time when their answers are late.
+    /// The hedge timers of general-path reads, by read ID.
     var due: Deadlines<UInt64>
-    /// No ordinary read is late before. The reads know their times themselves: nearly all of them
-    /// end long before, and noting each of them elsewhere would cost a tenth of what a GET does.
+    /// A lower bound on the hedge times of all fast-path reads. Each such read stores its own hedge
+    /// time: nearly all finish long before it, and a timer per read would add a tenth to the cost
+    /// of a GET.
     var firstLate = Instant.distantFuture
     var budget = HedgeBudget()
 
     init(startingAt now: Instant) { due = Deadlines(startingAt: now, tick: .milliseconds(1)) }
 
-    /// When to look next.
+    /// The earliest time at which a hedge may be due.
     var next: Instant { min(firstLate, due.next ?? .distantFuture) }
 }
 
 extension Reads {
-    /// Notes when the owners that were asked will have taken longer than they usually do.
+    /// Schedules a hedge for when the read exceeds the tail latency of the slowest replica queried.
     mutating func planHedge(of id: UInt64, _ context: inout NodeContext) {
         guard let read = single[id], read.coordinator.canHedge else { return }
         hedging.budget.earn()
         let usual = read.asked.reduce(TailLatency.floor) { longest, ask in
             max(longest, context.peers[ask.owner]?.route.tail.value ?? longest)
         }
-        // Then every silent owner is asked again anyway.
+        // A later hedge is pointless, because the retry timer resends the requests by then.
         guard usual < context.timeouts.retry else { return }
         hedging.due.add(id, due: context.now.instant + usual)
     }
@@ -40,12 +41,13 @@ extension Reads {
                 next = min(next, ordinary[index].late)
             }
         }
-        // No more than once a millisecond, however many there are.
+        // Scan the fast-path reads at most once per millisecond, however many there are.
         hedging.firstLate =
             next == .distantFuture ? next : max(next, context.now.instant + TailLatency.floor)
     }
 
-    /// The read, if it still waits, is asked of the next owner, and whoever answers first counts.
+    /// Queries one more replica if the read is still pending and the budget allows. The first reply
+    /// to arrive is used.
     private mutating func hedgeDue(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

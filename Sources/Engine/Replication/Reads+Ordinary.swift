@@ -2,11 +2,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Reads that go their ordinary way (docs/decisions/0040): one owner gives the value, which is this
-/// node if it owns the key, and as many others as the level needs only say its version. As soon as
-/// any of them says anything else, the read begins anew as one of `single`.
+/// The fast path for reads (decision 0040). One replica supplies the value, which is this node if
+/// it owns the key. As many others as the consistency level requires return only their version. On
+/// any disagreement, the read restarts on the general path.
 extension Reads {
-    /// What a Redis client gets. False when it must go another way; then nothing has happened.
+    /// Starts a Redis GET on the fast path. Returns false, without side effects, if the read must
+    /// take the general path.
     mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
         _ context: inout NodeContext
@@ -24,7 +25,8 @@ extension Reads {
         return true
     }
 
-    /// Begins an ordinary read for a decoded request; false if it cannot take that path.
+    /// Starts a decoded read request on the fast path. Returns false if it must take the general
+    /// path.
     mutating func begin(
         _ key: Key, _ level: Consistency, _ id: RequestID, until end: Instant,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -45,15 +47,15 @@ extension Reads {
         else { return false }
         let isOwn = context.isOwner(of: hash.partition)
         let needed = level.required(of: owners) - (isOwn ? 1 : 0)
-        // Longer values gain nothing, and take memory while they wait.
+        // Large remote values gain nothing from batching, and would use memory while buffered.
         guard needed > 0, isOwn || usualValue <= Self.longestOrdinary else { return false }
-        // With one owner for each key an answer at ONE is never stale.
+        // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
         var read = OrdinaryRead(
             request, hash, owners == 1 ? .quorum : level, began: context.now.instant,
             deadline: end, needed: needed, isOwn: isOwn, isPlain: isPlain)
-        /// The slowest of those asked, in nanoseconds.
+        /// The highest tail latency among the queried replicas, in nanoseconds.
         var usual: Int64 = 0
-        // The nearest of them sends the value.
+        // Unless the value is local, the nearest replica sends it.
         var sender: Int?
         for _ in 0..<needed {
             guard let (place, peer) = nextOwner(for: read, context) else { return false }
@@ -67,7 +69,7 @@ extension Reads {
         }
         hedging.budget.earn()
         let id = ordinary.next
-        // Length and key, as they are sent.
+        // Store the key in its wire form, with a 2-byte length prefix.
         let start = ordinary.append(read, bytes: 2 + key.count)
         start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
         UnsafeMutableRawBufferPointer(start: start + 2, count: key.count).copyMemory(from: key)
@@ -90,15 +92,17 @@ extension Reads {
         context.peers.all[peer].outbox.add(context.header(of: kind), kind, id, key)
     }
 
-    /// The owner to ask next: its place among the owners, and among the peers.
+    /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
+    /// table.
     ///
-    /// Among equally fast ones an owner asks the next one by id, whatever the key. So the
-    /// reads of a turn share one frame and end in their order, and the load stays even.
-    /// With eviction the preferred owner is asked, which has to see what is read (E1).
+    /// Among equally fast replicas, an owner prefers its successor by node ID, regardless of the
+    /// key. The reads of one event loop iteration then share a frame and complete in order, and the
+    /// load stays even. With eviction enabled, the preferred owner is queried instead, because it
+    /// has to see which keys are read (E1).
     private func nextOwner(
         for read: OrdinaryRead, _ context: borrowing NodeContext
-    ) -> (place: Int, peer: Int)? {
-        var best: (place: Int, peer: Int)?
+    ) -> (ownerIndex: Int, peer: Int)? {
+        var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
         let asksSuccessor = read.isOwn && context.limits.eviction != .s3fifo
         for turn in 0..<context.routes.ownerCount {
@@ -114,7 +118,7 @@ extension Reads {
         return best
     }
 
-    /// The answer takes longer than it usually does: one more owner is asked (R3).
+    /// Sends a hedged request to one more replica, because the read is slower than usual (R3).
     mutating func hedge(_ index: Int, _ context: inout NodeContext) {
         let read = ordinary[index]
         guard let (place, peer) = nextOwner(for: read, context) else { return }
@@ -142,7 +146,7 @@ extension Reads {
         return UnsafeRawBufferPointer(start: start + 2, count: Int(count))
     }
 
-    /// What an owner stores of some keys: their versions.
+    /// Handles a replica's batch of versions. Returns false if the body is malformed.
     mutating func onVersions(
         _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -173,7 +177,7 @@ extension Reads {
         return true
     }
 
-    /// Handles an owner's batch of read replies that carry values.
+    /// Handles a replica's batch of records. Returns false if the body is malformed.
     mutating func onValues(
         _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -210,13 +214,15 @@ extension Reads {
         context.noteAnswer(of: owner, after: context.now.instant - ordinary[index].began)
     }
 
-    /// False when the read must begin anew.
+    /// Records the version that a replica returned. Returns false if the read must restart on the
+    /// general path.
     ///
-    /// - Parameter peer: the place among the peers of the owner that has answered.
+    /// - Parameter peer: The replica's index in the peer table.
     private mutating func note(
         _ version: Version, of index: Int, from peer: Int?, _ context: inout NodeContext
     ) -> Bool {
-        // Late, because this node was stopped: what the owner said may be lost by now.
+        // Do not trust a reply after the deadline: this node may have been paused, and the replica
+        // may have lost its data since.
         guard context.now.instant < ordinary[index].deadline,
             context.clock.observe(version.clock, at: context.now.wall),
             let peer,
@@ -225,9 +231,10 @@ extension Reads {
         return ordinary[index].note(version, by: place)
     }
 
-    /// The client gets the value that all of them have.
+    /// Replies to the client with the value on which the replicas agree. Falls back to the general
+    /// path if the local replica disagrees.
     ///
-    /// - Parameter found: what another owner has just sent.
+    /// - Parameter found: The record that another replica has just sent, if any.
     private mutating func finish(
         _ index: Int, with found: RecordView? = nil, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -269,7 +276,7 @@ extension Reads {
         ordinary[index].value = nil
     }
 
-    /// The read begins anew, as one of `single`.
+    /// Restarts a fast-path read on the general path.
     mutating func resume(_ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica)
     {
         forgetValue(of: index)
@@ -280,7 +287,7 @@ extension Reads {
         read(key, level: level, purpose: .get(request, []), deadline: deadline, &context, &replica)
     }
 
-    /// Owners that were asked have not answered for as long as one waits.
+    /// Records a timeout for each queried replica that has not replied.
     mutating func noteSilence(of read: OrdinaryRead, _ context: inout NodeContext) {
         let owners = context.topology?.owners(of: read.hash.partition) ?? []
         for (place, owner) in owners.enumerated() where read.awaits(place) {
@@ -288,7 +295,8 @@ extension Reads {
         }
     }
 
-    /// Owners that say nothing are asked again, each for itself.
+    /// Moves reads that have waited for the retry interval to the general path, which retries each
+    /// of them individually.
     mutating func ordinaryDue(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         let late = context.now.instant - context.timeouts.retry
         while let oldest = ordinary.oldest, ordinary[oldest].began <= late {
@@ -297,7 +305,8 @@ extension Reads {
         }
     }
 
-    /// Something has changed for all of them: a node is gone, or owns other keys.
+    /// Moves all fast-path reads to the general path, after a connection failure or a topology
+    /// change.
     mutating func resumeAll(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         while let oldest = ordinary.oldest { resume(oldest, &context, &replica) }
     }

@@ -1,18 +1,19 @@
 import GrepvineDistCore
 
-/// A record on its way to an owner that reads found behind. The version names the record (V2).
+/// Identifies a read repair in flight: a record, identified by its version (V2), and the stale
+/// replica that it is sent to.
 struct ReadRepair: Hashable {
     let version: Version
     let owner: NodeID
-    /// The ballot of the operation that found the record: nobody else may write while the owner
-    /// keeps its promise.
+    /// The ballot of the command whose read found the record. It lets the repair pass the replica's
+    /// promise, which blocks all other writes.
     var ballot: Version?
 }
 
-/// Bringing up to date the owners that reads find behind (R2). However many reads find it, a record
-/// goes to an owner once: they share the write.
+/// Read repair: sends the newest record to the replicas that a read found to be stale (R2).
+/// Concurrent reads that find the same stale replica share one write.
 extension Reads {
-    /// Stale members of a read set; the answer waits for them.
+    /// Repairs stale members of the read quorum. The read's reply waits for these writes.
     mutating func writeBack(
         _ answer: ReadAnswer, to owners: [NodeID], for id: UInt64, _ context: inout NodeContext
     ) {
@@ -20,7 +21,7 @@ extension Reads {
         for owner in owners { repair(owner, with: record, for: id, &context) }
     }
 
-    /// Owners that are behind but whose answers were not needed get the record behind the reply.
+    /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
     mutating func repair(_ read: PendingRead, _ context: inout NodeContext) {
         guard let (answer, owners) = read.coordinator.repairs,
             let record = answer.record(of: read.key)
@@ -28,7 +29,8 @@ extension Reads {
         for owner in owners { repair(owner, with: record, for: nil, &context) }
     }
 
-    /// The record keeps its version, so it never climbs above a newer one.
+    /// Sends a record to one stale replica, unless that repair is already in flight. The record
+    /// keeps its version, so it never overwrites a newer one.
     private mutating func repair(
         _ owner: NodeID, with record: Record, for read: UInt64?, _ context: inout NodeContext
     ) {
@@ -49,7 +51,7 @@ extension Reads {
                     isNew: false, ballot: ballot)))
     }
 
-    /// The write of a record to an owner that was behind has ended.
+    /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
     mutating func onRepaired(
         _ repair: ReadRepair, _ partition: Partition, with outcome: WriteCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -60,8 +62,9 @@ extension Reads {
         case .written:
             context.metrics.readRepairs += 1
             result = .held
-        // An owner that holds something newer has nothing to be brought up to. A limit stands for
-        // what went there long ago, for room or behind a fence: no write under way is meant.
+        // A replica with a newer version needs no repair. An upper-bound version stands for old
+        // records that were evicted or purged, not for a concurrent write, so the repair counts as
+        // successful.
         case .conflict(let newer, _): result = newer.isLimit ? .held : .overtaken(newer)
         case .failed(let shortfall) where shortfall.code == .conflict: result = .promised
         case .failed:

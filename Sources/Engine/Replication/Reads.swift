@@ -2,25 +2,27 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Coordinating reads (section 7): the value from one owner, versions from the others.
+/// The component that coordinates reads. It requests the value from one replica and only versions
+/// from the others, and repairs stale replicas.
 struct Reads: ~Copyable {
-    /// Reads of clients at QUORUM with their keys, as long as all owners can be reached and agree
-    /// (docs/decisions/0040).
+    /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
+    /// queried replicas reply and agree (decision 0040).
     var ordinary: WorkRow<OrdinaryRead>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = FrameBatch()
     var found = FoundValues()
-    /// All other reads, by their ids.
+    /// The general-path reads in flight, by ID.
     var single: [UInt64: PendingRead] = [:]
-    /// Bytes of the values that these reads hold.
+    /// Total size in bytes of the values that general-path reads hold or expect.
     private(set) var bytesHeld = 0
-    /// What other owners' values have of late: the longest, a little less with each shorter one.
+    /// Estimated size in bytes of a value from another replica: a maximum of recent sizes that
+    /// decays with each smaller value.
     private(set) var usualValue = longestOrdinary
-    /// Reads that are answered once their repair has ended.
+    /// The read repairs in flight, each with the IDs of the reads that wait for it.
     var repairs: [ReadRepair: [UInt64]] = [:]
     var hedging: Hedging
 
-    /// - Parameter firstID: see `WorkRow`.
+    /// - Parameter firstID: The start of the fast path's request IDs; see `InFlightQueue`.
     init(firstID: UInt64, now: Instant) {
         ordinary = WorkRow(first: firstID)
         hedging = Hedging(startingAt: now)
@@ -118,19 +120,21 @@ struct Reads: ~Copyable {
         onReadReply(answer, of: id, from: context.id, epoch: 0, &context, &replica)
     }
 
-    /// An owner's answer; nil when it says that it is none.
+    /// Handles a replica's reply to a read. `reply` is nil if the node reports that it does not own
+    /// the key.
     mutating func onReadReply(
         _ answer: ReadAnswer?, of id: UInt64, from owner: NodeID, epoch: UInt64,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         if let index = ordinary.index(of: id) { return resume(index, &context, &replica) }
         guard let deadline = single[id]?.deadline else { return }
-        // Late, because this node was stopped: what the owner said may be lost by now.
+        // Do not trust a reply after the deadline: this node may have been paused, and the replica
+        // may have lost its data since.
         guard context.now.instant < deadline else { return due(id, &context, &replica) }
         if let began = single[id]?.began {
             context.noteAnswer(of: owner, after: context.now.instant - began)
         }
-        // A version that comes once more does not answer the question for the value.
+        // A duplicate version-only reply does not satisfy an outstanding request for the value.
         let isWhole = answer?.isWhole ?? true
         single[id]?.asked.removeAll { $0.owner == owner && (isWhole || !$0.wantsValue) }
         guard let answer else {
@@ -146,7 +150,7 @@ struct Reads: ~Copyable {
         }
     }
 
-    /// Another owner sent a value.
+    /// Updates `valueSizeEstimate` with the size of a value from another replica.
     mutating func noteValue(of bytes: Int) {
         usualValue = max(bytes, usualValue - usualValue / 16, 4 << 10)
     }
@@ -173,13 +177,15 @@ struct Reads: ~Copyable {
             guard var read = single.removeValue(forKey: id) else { return }
             bytesHeld -= read.bytes
             read.isAnswered = true
-            // Operations write anew what they have read.
+            // A read under a ballot needs no background repair, because its command is about to
+            // rewrite the key.
             if read.ballot == nil { repair(read, &context) }
             finish(read, with: outcome, &context, &replica)
         }
     }
 
-    /// Owners that are silent are asked again; at the deadline the read fails.
+    /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
+    /// deadline.
     mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard let read = single[id] else { return }
         if read.deadline <= context.now.instant {
@@ -208,7 +214,8 @@ struct Reads: ~Copyable {
         }
     }
 
-    /// What the read was for.
+    /// Acts on the outcome of a read according to its purpose: replies to the client, starts the
+    /// write that follows, or notifies the requesting component.
     private mutating func finish(
         _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica

@@ -1,7 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-// The Swift client speaks these messages too, so their bytes are defined in Transport.
+// Handlers for the single-key replica messages. Their encodings are defined in Transport, because
+// the Swift client also uses them.
 
 extension WriteMessage: PeerMessage {
     static let kind = PeerKind.write

@@ -1,47 +1,48 @@
 import GrepvineTransport
 
-/// Pieces of work in the order in which they began. What each of them needs to remember as bytes
-/// lies back to back, so that none takes memory of its own.
+/// A queue of in-flight fast-path requests in start order, with consecutive IDs. Their keys or
+/// records are stored contiguously in one buffer, so that no request needs its own allocation.
 struct WorkRow<Work>: ~Copyable {
     private struct Place {
         var work: Work
-        /// Where its bytes begin, counted from the first that there ever were.
+        /// The offset of the request's bytes, counted from the first byte ever appended.
         let start: Int
         var isOver = false
     }
 
     private var places: [Place] = []
     private var head = 0
-    /// The id of the work at `head`.
+    /// The ID of the request at `head`.
     private var first: UInt64
     private var buffer = IOBuffer()
-    /// Where `buffer` begins, counted as `Place.start` is.
+    /// The offset at which `buffer` starts, on the same scale as `Element.start`.
     private var consumed = 0
 
-    /// - Parameter first: ids begin anywhere, so that no answer to an earlier life of this node is
-    ///   taken for one to this life. They lie in the upper half; those of `nextID` do not.
+    /// - Parameter first: The first ID. It should differ between boots, so that a reply meant for a
+    ///   previous boot matches no current request. The top bit is set, which separates these IDs
+    ///   from those of `NodeContext.nextID()`.
     init(first: UInt64) { self.first = first | 1 << 63 }
 
-    /// Including what is over, but began after something that is not.
+    /// Number of requests in the queue, including finished ones behind an unfinished one.
     var count: Int { places.count - head }
 
-    /// Bytes buffered for all work in the row.
+    /// Number of bytes buffered for all requests in the queue.
     var bytes: Int { buffer.count }
 
-    /// Where the work stands that has waited longest.
+    /// The index of the oldest unfinished request; nil if the queue is empty.
     var oldest: Int? { head < places.count ? head : nil }
 
-    /// The id that the next work gets.
+    /// The ID that the next appended request will get.
     var next: UInt64 { first &+ UInt64(count) }
 
-    /// Where some work stands; nil once it is over, or for an id that is none.
+    /// Returns the index of a request; nil if it has finished or the ID is unknown.
     func index(of id: UInt64) -> Int? {
         let place = id &- first
         guard place < UInt64(count), !places[head + Int(place)].isOver else { return nil }
         return head + Int(place)
     }
 
-    /// Where all work of the row stands, also what is over, oldest first.
+    /// The indices of all requests in the queue, including finished ones, oldest first.
     var indices: Range<Int> { head..<places.count }
 
     func isOver(at index: Int) -> Bool { places[index].isOver }
@@ -57,13 +58,14 @@ struct WorkRow<Work>: ~Copyable {
         places[head...].contains { !$0.isOver && isMeant($0.work) }
     }
 
-    /// Where the bytes of some work begin. They may move with the next `append`.
+    /// Returns a pointer to a request's bytes. The next `append` may invalidate it.
     func start(of index: Int) -> UnsafeRawPointer {
         UnsafeRawPointer(buffer.readable.baseAddress.unsafelyUnwrapped)
             + (places[index].start - consumed)
     }
 
-    /// Some work begins. Its bytes are to be written at once to where this points.
+    /// Appends a request and reserves `size` bytes for it. The caller must fill them immediately
+    /// through the returned pointer.
     mutating func append(_ work: Work, bytes size: Int) -> UnsafeMutableRawPointer {
         places.append(Place(work: work, start: consumed + buffer.count))
         let start = buffer.prepare(size).baseAddress.unsafelyUnwrapped
@@ -87,7 +89,7 @@ struct WorkRow<Work>: ~Copyable {
         }
     }
 
-    /// What a busy moment took goes once nothing is left of it.
+    /// Frees the storage left by a load spike, once it is no longer in use.
     mutating func giveBackRoom() {
         buffer.shrink(keeping: 1 << 20)
         if places.isEmpty, places.capacity > 1 << 14 { places = [] }

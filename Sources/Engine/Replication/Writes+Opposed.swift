@@ -1,10 +1,12 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// Writes of operations that another owner refuses, because it has something newer.
+/// Determines the outcome of an atomic command's write that another replica has rejected because it
+/// has a newer version.
 extension Writes {
-    /// Another owner has something newer, and this write cannot be with a majority any more. Nobody
-    /// has to wait for a silent owner then: this node's own store tells how it ended, or a read.
+    /// Resolves a write that another replica has superseded, without waiting for unresponsive
+    /// replicas. The local store decides the outcome if it can; otherwise a quorum read does. Any
+    /// other write is retired if it is done.
     mutating func lookAround(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -21,8 +23,8 @@ extension Writes {
         }
     }
 
-    /// What this node's own store makes of a write that was kept back from it; nil while it may
-    /// still take it.
+    /// The local replica's reply to a write that was deferred locally; nil if the replica could
+    /// still accept the write.
     private func ownAnswer(
         to write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> WriteCoordinator.Reply? {
@@ -35,14 +37,16 @@ extension Writes {
         return version.clock <= fence ? .fenced(fence, isNew: true) : nil
     }
 
-    /// What a majority holds of the key of a write that is opposed.
+    /// Handles the quorum read that `resolveConflict` started. If the outcome is still undecided,
+    /// the write is resent.
     mutating func hasRead(
         _ outcome: ReadCoordinator.Outcome, of id: UInt64, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         guard let write = single[id] else { return }
         _ = single.update(id) { $0.isLooking = false }
-        // No reader that is late may bring the version here once something newer is here.
+        // Store the newer record locally, so that a delayed read repair can no longer store this
+        // write's version here.
         if write.coordinator.isKeptBack, case .value(let record) = outcome {
             _ = replica.merge(record.encoded(), expected: nil, &context)
         }
@@ -59,8 +63,11 @@ extension Writes {
         askAgain(id, after: .milliseconds(50), &context)
     }
 
-    /// What this node stores of the key of a write that its own store has not been given, and what
-    /// it says as an owner if a read may have brought the version before; nil if it never had it.
+    /// Checks the local store for a write that was deferred locally, since a read repair may
+    /// already have stored it.
+    ///
+    /// - Returns: The stored version, and the local replica's reply if it held or may have held the
+    ///   write's version. The reply is nil if it never did.
     func earlier(
         _ write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> (stored: Version, reply: WriteCoordinator.Reply?) {
@@ -71,7 +78,7 @@ extension Writes {
         }
         guard let stored else { return (.zero, nil) }
         if stored == version { return (stored, .accepted) }
-        // Operations have the same origin but for its last bit.
+        // Ballots have this node's origin, except for the lowest bit.
         let isOwn = version.origin | 1 == context.clock.origin | 1
         switch replica.store.held(version, isOwn: isOwn) {
         case true?: return (stored, .accepted)

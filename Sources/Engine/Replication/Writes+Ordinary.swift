@@ -2,15 +2,15 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Writes that go their ordinary way (docs/decisions/0040): what one turn brings goes to each owner
-/// in one frame, and the owners answer in one. As soon as anything else happens to a write, it goes
-/// on as one of `single`.
+/// The fast path for writes (decision 0040). The writes of one event loop iteration go to each
+/// replica in one frame and are acknowledged in one frame. After anything but a timely
+/// acknowledgement, a write continues on the general path.
 extension Writes {
-    /// Longer values gain nothing.
+    /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.
     static let longestOrdinary = 64 << 10
 
-    /// What a Redis client sets at QUORUM. False when it must go another way; then nothing has
-    /// happened.
+    /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
+    /// write must take the general path.
     mutating func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
         expiry: WallTime?, level: Consistency?, _ id: RequestID, _ context: inout NodeContext
@@ -31,7 +31,8 @@ extension Writes {
         return true
     }
 
-    /// Begins an ordinary write for a decoded request; false if it cannot take that path.
+    /// Starts a decoded write request on the fast path. Returns false if it must take the general
+    /// path.
     mutating func begin(
         setting key: Key, _ value: [UInt8], _ contentType: ContentType, _ expiration: Expiration,
         _ id: RequestID, until end: Instant, _ context: inout NodeContext,
@@ -41,7 +42,7 @@ extension Writes {
         switch expiration {
         case .never: break
         case .at(let time): expiry = time
-        // Those depend on the version, or on what is there.
+        // These expiries depend on the write's version or on the stored record.
         case .after, .keep: return false
         }
         return key.bytes.withUnsafeBytes { key in
@@ -56,7 +57,7 @@ extension Writes {
         }
     }
 
-    /// - Parameter source: the record but for its version.
+    /// - Parameter source: The record to write. Its version is assigned here.
     private mutating func begin(
         _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, until end: Instant,
         isPlain: Bool, _ context: inout NodeContext
@@ -83,7 +84,7 @@ extension Writes {
             ownPlace: isOwn ? context.routes.owner(others, of: hash.partition).place : nil,
             isPlain: isPlain)
         let start = ordinary.append(write, bytes: source.size)
-        // Only the log has checksums of records.
+        // Records are checksummed only in the log.
         RecordWriter.write(source, at: start, withChecksum: false)
         let record = UnsafeRawBufferPointer(start: start, count: source.size)
         for turn in 0..<others {
@@ -93,7 +94,7 @@ extension Writes {
         return true
     }
 
-    /// An owner has simply taken these writes.
+    /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
     mutating func onWritten(
         _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -109,7 +110,8 @@ extension Writes {
                 continue
             }
             let write = ordinary[index]
-            // An owner may have lost what it said before this node was stopped for so long.
+            // Do not count an acknowledgement after the deadline: this node may have been paused,
+            // and the replica may have lost its data since.
             guard context.now.instant < write.deadline else {
                 onWriteReply(.accepted, of: id, from: owner, &context, &replica)
                 continue
@@ -127,9 +129,10 @@ extension Writes {
         return true
     }
 
-    /// True when so many others have the record that the write may end.
+    /// Records a replica's acknowledgement. Returns true if enough other replicas now have the
+    /// record to finish the write.
     ///
-    /// - Parameter peer: the place among the peers of who has it.
+    /// - Parameter peer: The replica's index in the peer table.
     private mutating func note(_ peer: Int, has index: Int, _ context: inout NodeContext) -> Bool {
         let partition = ordinary[index].hash.partition
         guard let place = context.routes.place(ofPeer: peer, in: partition) else { return false }
@@ -138,7 +141,8 @@ extension Writes {
         return mayEnd
     }
 
-    /// This node takes the record last, and the client has its answer.
+    /// Stores the record locally if this node is an owner, and replies to the client. Falls back to
+    /// the general path if the local replica rejects the record.
     private mutating func finish(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -165,9 +169,10 @@ extension Writes {
         if ordinary[index].isOver { ordinary.end(at: index) }
     }
 
-    /// From now on the write is one of `single`.
+    /// Moves a fast-path write to the general path, keeping its ID and the acknowledgements
+    /// received so far.
     ///
-    /// - Parameter isKeptBack: this node still waits for others before it takes the record.
+    /// - Parameter isLocalWriteDeferred: False if the local write has already been attempted.
     mutating func resume(_ index: Int, isKeptBack: Bool = true, _ context: inout NodeContext) {
         let write = ordinary[index]
         let owners = context.topology?.owners(of: write.hash.partition) ?? []
@@ -188,7 +193,8 @@ extension Writes {
         ordinary.end(at: index)
     }
 
-    /// Owners that say nothing are asked again, each for itself.
+    /// Moves writes that have waited for the retry interval to the general path, which resends each
+    /// of them individually.
     mutating func ordinaryDue(_ context: inout NodeContext) {
         let late = context.now.instant - context.timeouts.retry
         while let oldest = ordinary.oldest, ordinary[oldest].began <= late {
@@ -196,7 +202,8 @@ extension Writes {
         }
     }
 
-    /// Something has changed for all of them: a node is gone, or owns other keys.
+    /// Moves all fast-path writes to the general path, after a connection failure or a topology
+    /// change.
     mutating func resumeAll(_ context: inout NodeContext) {
         while let oldest = ordinary.oldest { resume(oldest, &context) }
     }

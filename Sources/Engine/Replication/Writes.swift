@@ -2,22 +2,23 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Coordinating writes (section 6): one record to every owner, an answer at the level.
+/// The component that coordinates writes. It sends each record to all replicas, and replies once
+/// the consistency level is met.
 struct Writes: ~Copyable {
-    /// Writes of clients at QUORUM with their records, as long as all owners can be reached and
-    /// agree (docs/decisions/0040).
+    /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
+    /// long as all replicas are reachable and accept it (decision 0040).
     var ordinary: WorkRow<OrdinaryWrite>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = FrameBatch()
-    /// All other writes.
+    /// The general-path writes in flight.
     var single = PendingWrites()
 
-    /// - Parameter firstID: see `WorkRow`.
+    /// - Parameter firstID: The start of the fast path's request IDs; see `InFlightQueue`.
     init(firstID: UInt64) { ordinary = WorkRow(first: firstID) }
 
     var count: Int { single.count + ordinary.count }
 
-    /// Some client still waits.
+    /// Whether the outcome of any write has not been reported yet.
     var hasUnanswered: Bool { single.hasUnanswered || ordinary.contains { !$0.isAnswered } }
 
     mutating func giveBackRoom() {
@@ -25,7 +26,7 @@ struct Writes: ~Copyable {
         single.giveBackRoom()
     }
 
-    /// Starts a write of a new version, or answers at once why not.
+    /// Assigns a version to a mutation and starts the write on the general path.
     mutating func write(
         _ mutation: Mutation, level: Consistency, purpose: PendingWrite.Purpose, deadline: Instant,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -41,7 +42,9 @@ struct Writes: ~Copyable {
                 ?? mutation.expiry,
             contentType: mutation.contentType, value: mutation.value
         ).encoded()
-        // An earlier version may be here already, and at ONE nobody else may have it in time.
+        // The local write is deferred until other replicas have accepted. Exceptions: a reused
+        // version may be stored here already, and at ONE the local replica may be the only one to
+        // accept in time.
         let isLast = stamp != .again && level != .one && owners.count > 1
         let coordinator = WriteCoordinator(
             owners: owners, level: level, version: version, stamp: stamp,
@@ -62,10 +65,12 @@ struct Writes: ~Copyable {
         case .now: return (context.clock.next(at: context.now.wall), .clock)
         case .again(let version): return (version, .again)
         case .above(let seen):
-            // A clock that is too far ahead to follow leaves this one below (V3).
+            // The new version stays below `seen` if that came from a clock too far ahead to follow
+            // (V3).
             let version = context.clock.next(at: context.now.wall)
             return (version, version > seen ? .majority : .clock)
-        // Owners refuse what is as old as something that went there for room.
+        // Replicas reject versions as old as a record that they have evicted, so take a new version
+        // from the clock.
         case .changing(let seen) where context.limits.eviction == .s3fifo:
             return self.place(.above(seen), partition, &context, replica)
         case .changing(let seen):
@@ -74,9 +79,10 @@ struct Writes: ~Copyable {
         }
     }
 
-    /// A lifetime counts from the stamp, so that whoever writes once more under that version writes
-    /// the same record (V2). It counts from the present when the stamp says nothing of it: that of
-    /// a changed record is as old as the record, and others may be ahead of the time.
+    /// Converts a TTL to an expiry time. The TTL counts from the version's timestamp, so that a
+    /// retry under the same version writes an identical record (V2). It counts from now if the
+    /// timestamp does not reflect the current time: a rewritten record keeps its old timestamp, and
+    /// another node's clock may be ahead.
     private func expiry(
         _ lifetime: Duration?, of version: Version, isNew: Bool, _ context: borrowing NodeContext
     ) -> WallTime? {
@@ -85,12 +91,14 @@ struct Writes: ~Copyable {
         return lifetime.map { (isRight ? stamp : context.now.wall) + $0 }
     }
 
-    /// Never the same again in the cluster.
+    /// Returns a cluster-wide unique value that distinguishes concurrent successors of the same
+    /// version.
     private func salt(_ context: inout NodeContext) -> UInt64 {
         Mix.fold(context.clock.origin, context.nextID() | 1 << 63)
     }
 
-    /// Starts a write of a record that has its version.
+    /// Starts a write whose record already has its version. Fails immediately if too few replicas
+    /// are reachable or too many writes are pending.
     mutating func write(
         _ write: PendingWrite, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -110,8 +118,8 @@ struct Writes: ~Copyable {
         send(id, to: owners, isFirst: true, &context, &replica)
     }
 
-    /// Sends the attempt to owners and takes the answers that are there at once: this node's own,
-    /// and those of owners that cannot be reached.
+    /// Sends the current attempt to `owners`, and handles the results that are known immediately:
+    /// the local replica's reply, and unreachable replicas.
     mutating func send(
         _ id: UInt64, to owners: [NodeID], isFirst: Bool, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -123,11 +131,11 @@ struct Writes: ~Copyable {
         let body = isForOthers ? message.encoded(with: write.record, answers: write.answers) : []
         var answers: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != context.id {
-            // Who is dead gets a hint; its outbox would only fill up.
+            // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
             let isSent =
                 !(isFirst && !context.isReachable(owner))
                 && context.send(.write, id, body, to: owner, deadline: write.deadline)
-            // Of an attempt that was sent before nobody can say that it never arrived.
+            // A failed retransmission proves nothing, because an earlier copy may have arrived.
             if !isSent, isFirst { answers.append((owner, .unreachable)) }
         }
         if owners.contains(context.id), !write.coordinator.isKeptBack {
@@ -140,10 +148,10 @@ struct Writes: ~Copyable {
         }
     }
 
-    /// One owner's answer to one attempt. Unknown attempts are over, and so are those whose
-    /// deadline passed while this node was stopped: an owner may have lost what it acknowledged.
+    /// Handles a replica's reply to one write attempt. A reply after the deadline fails the write:
+    /// this node may have been paused, and the replica may have lost what it acknowledged.
     ///
-    /// False when no such attempt is known.
+    /// - Returns: False if the attempt is unknown, for example because it has finished.
     @discardableResult
     mutating func onWriteReply(
         _ reply: WriteCoordinator.Reply, of id: UInt64, from owner: NodeID,
@@ -155,7 +163,8 @@ struct Writes: ~Copyable {
         }
         let step = single.update(id) { write in
             guard context.now.instant < write.deadline else { return write.coordinator.expire() }
-            // The owner waits for a later operation, which may wait for the one that reads here.
+            // A read repair under a ballot fails instead of waiting for a promise. The promise
+            // belongs to a later command, which may itself be waiting for this one.
             let step = write.coordinator.receive(
                 reply, from: owner, attempt: write.coordinator.version)
             guard reply == .promised, write.isRepair, write.ballot != nil else { return step }
@@ -179,8 +188,8 @@ struct Writes: ~Copyable {
         context.goOn(.askAgain(id), after: pause)
     }
 
-    /// Owners that had promised to wait for an operation may have done so by now, and a majority
-    /// may hold what others have written.
+    /// Resends a write to the replicas at which a promise blocked it, and checks again for a
+    /// conflict. By now the promises may have ended, or a majority may hold a newer write.
     mutating func askAgainDue(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -221,8 +230,9 @@ struct Writes: ~Copyable {
         settle(id, &context, &replica)
     }
 
-    /// A write that is answered waits on for the last owners only while it makes sense: they can be
-    /// reached, and there is room for new writes beside those that wait.
+    /// Retires a write whose outcome has been reported, unless it is worth waiting for the
+    /// remaining replicas. Waiting continues only while one of them is reachable and not
+    /// overloaded, and at most half of the capacity for pending writes is in use.
     mutating func settle(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
     {
         guard let write = single[id], write.isAnswered else { return }
@@ -235,8 +245,9 @@ struct Writes: ~Copyable {
         }
     }
 
-    /// Writes again above what others wrote, as the same operation (W2). The old attempt's id is
-    /// forgotten, so its late answers count for nothing.
+    /// Retries a write with a version above `blockingVersion`, when no read can have returned its
+    /// first version (W2). The retry gets a new attempt ID, so late replies to the first attempt
+    /// are ignored.
     private mutating func restamp(
         _ id: UInt64, above obstacle: Version, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -253,18 +264,19 @@ struct Writes: ~Copyable {
         context.metrics.restamps += 1
         let next: Version?
         if write.coordinator.stamp == .majority {
-            // Above a fence, and below whatever was written since.
+            // Choose a version just above the purge horizon, so that any later write still wins.
             next = obstacle.changed(salt: salt(&context))
         } else {
             next = context.clock.next(above: obstacle, at: context.now.wall)
         }
         guard let next else {
-            // The other clock is further ahead than this node may follow (V3).
+            // The blocking version is further ahead than this node's clock may advance (V3).
             let step = write.coordinator.expire()
             if case .finish(let outcome) = step { finish(write, with: outcome, &context) }
             return
         }
-        // What lies directly above something older says nothing of the time.
+        // The successor of an old version has an old timestamp, so the expiry is not recomputed
+        // from it.
         let lifetime = write.coordinator.stamp == .majority ? nil : write.lifetime
         let expiry = expiry(lifetime, of: next, isNew: true, context)
         Record.restamp(&write.record, next, expiry: expiry)
@@ -277,8 +289,8 @@ struct Writes: ~Copyable {
         send(attempt, to: write.coordinator.owners, isFirst: true, &context, &replica)
     }
 
-    /// The retry interval has passed: owners that have not answered are asked again, which is
-    /// idempotent; at the deadline the operation is given up.
+    /// Handles a write's retry timer: resends the record to the replicas that have not acknowledged
+    /// it, which is idempotent. At the deadline, the write fails and is retired.
     mutating func due(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard let write = single[id] else { return }
         if write.deadline <= context.now.instant {
@@ -302,7 +314,7 @@ struct Writes: ~Copyable {
         send(id, to: waiting, isFirst: false, &context, &replica)
     }
 
-    /// The connection to an owner broke: its answers will not come.
+    /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
     mutating func failAll(
         at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -311,13 +323,15 @@ struct Writes: ~Copyable {
         }
     }
 
-    /// Owners that still lack the write get it later (H1). Where nobody is known to hold it, that
-    /// would bring back what its writer was told had failed; then their partition is compared.
+    /// Stops tracking a write, and hands it to hinted handoff for the replicas that still lack it
+    /// (H1). If no replica is known to hold the write, a hint would apply a write that was reported
+    /// as failed, so the partition is marked for anti-entropy instead.
     private mutating func giveUp(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let write = single.remove(id) else { return }
-        // Nobody would bring it here: this node was stopped while others took it.
+        // This node was paused while the other replicas accepted the write. No other node has a
+        // hint for it, so store the record now.
         if write.coordinator.isMissingHere,
             replica.merge(write.record, expected: nil, ballot: write.ballot, &context) != .accepted
         {
@@ -331,7 +345,7 @@ struct Writes: ~Copyable {
         context.events.append(.missed(write, by: missing))
     }
 
-    /// Answers whoever asked for the write.
+    /// Reports the outcome of a write to the client or component that requested it.
     private mutating func finish(
         _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: inout NodeContext
     ) {
@@ -348,8 +362,10 @@ struct Writes: ~Copyable {
         }
     }
 
-    /// Whatever came of the retry, the attempt before it may have happened, unless owners know that
-    /// they never held it. A newer version tells that it never will any more, if it has not.
+    /// Builds the response to a client's retry under an earlier version. A failure is indefinite,
+    /// because the first attempt may have been applied, unless the replicas know that they never
+    /// held that version. A newer stored version means that the first attempt can no longer be
+    /// applied.
     private func retried(
         _ outcome: WriteCoordinator.Outcome, _ write: PendingWrite, existed: Bool,
         _ context: borrowing NodeContext
@@ -388,7 +404,7 @@ struct Writes: ~Copyable {
         case .conflict(let newer, let isDefinite):
             .failure(
                 Failure(
-                    .conflict, cause: "\(newer) was written at the same time",
+                    .conflict, cause: "conflict with a concurrent write (version \(newer))",
                     outcome: isDefinite ? .notApplied : .unknown))
         case .failed(let shortfall): .failure(shortfall.failure(naming: { context.name(of: $0) }))
         }

@@ -1,23 +1,24 @@
 import GrepvineDistCore
 
-/// What each connection has asked about each key and not been answered yet. What one connection
-/// asks about one key takes effect, and is answered, in its order, because each request about it
-/// begins when the one before has its answer. Requests about other keys do not wait
-/// (docs/decisions/0032).
+/// Executes a connection's requests for the same key in order (decision 0032).
+///
+/// Each pair of connection and key has a queue, and a request starts only when the previous one in
+/// its queue has its reply. Requests for other keys do not wait.
 struct KeyOrder {
-    /// A request whose turn has not come.
+    /// A request that is waiting for earlier requests on the same connection and key.
     struct Waiting {
         let request: Request
         let id: RequestID
         let deadline: Instant
     }
 
-    /// What follows the request of a line that is under way.
+    /// The requests that wait behind the one in flight for a connection and key.
     private struct Line {
         var waiting: [Waiting] = []
-        /// The first that waits.
+        /// The index of the first request in `waiting` that has not been started.
         var next = 0
-        /// The newest version that the connection wrote since the line began.
+        /// The newest version that the connection has written to the key since this queue was
+        /// created.
         var written = Version.zero
 
         var first: Waiting? { next < waiting.count ? waiting[next] : nil }
@@ -28,17 +29,17 @@ struct KeyOrder {
         }
     }
 
-    /// Lines with a request under way, by a hash of connection and key. Two keys with one hash
-    /// would wait for one another, which does no harm.
+    /// The IDs of the queues that have a request in flight. An ID is a hash of connection and key;
+    /// a collision only makes unrelated requests wait for each other.
     private var busy = LineSet()
-    /// The busy lines in which a request has had to wait.
+    /// The busy queues in which a request has had to wait, by ID.
     private var lines: [UInt64: Line] = [:]
-    /// Lines whose next request may begin.
+    /// The IDs of the queues whose next request may start.
     private var ready: [UInt64] = []
-    /// Bytes of the values that wait.
+    /// Total size in bytes of the values and commands that are queued.
     private(set) var bytes = 0
 
-    /// The name of a line, never 0.
+    /// Returns the queue ID for a connection and key. It is never 0.
     static func line(of session: UInt64, _ key: Key) -> UInt64 {
         line(of: session, key.bytes.span.bytes)
     }
@@ -47,13 +48,13 @@ struct KeyOrder {
         Mix.hash(key, seed: session) | 1
     }
 
-    /// Nothing of the line is under way.
+    /// Whether the queue has no request in flight.
     func isFree(_ line: UInt64) -> Bool { !busy.contains(line) }
 
-    /// A request of a free line begins.
+    /// Marks an idle queue as having a request in flight.
     mutating func open(_ line: UInt64) { busy.insert(line) }
 
-    /// True when the request may begin now; otherwise it is kept for later.
+    /// Returns true if the request may start now. Otherwise queues the request and returns false.
     mutating func enter(
         _ line: UInt64, _ request: Request, _ id: RequestID, deadline: Instant
     ) -> Bool {
@@ -67,9 +68,9 @@ struct KeyOrder {
         return false
     }
 
-    /// The request of the line that was under way is answered.
+    /// Records that the queue's request in flight has its reply, which lets the next request start.
     ///
-    /// - Parameter wrote: the version that it wrote, if any.
+    /// - Parameter version: The version that the request wrote, or `.zero`.
     mutating func answered(_ line: UInt64, wrote version: Version) {
         guard !lines.isEmpty, let index = lines.index(forKey: line) else {
             return busy.remove(line)
@@ -82,10 +83,11 @@ struct KeyOrder {
         ready.append(line)
     }
 
-    /// Some request that has waited may begin.
+    /// Whether a queued request is ready to start.
     var hasReady: Bool { !ready.isEmpty }
 
-    /// The next request that may begin, and the newest version that was written before it.
+    /// Dequeues the next request that may start, with the newest version that earlier requests in
+    /// its queue wrote.
     mutating func takeReady() -> (waiting: Waiting, after: Version)? {
         guard let line = ready.popLast(), let index = lines.index(forKey: line),
             let waiting = lines.values[index].first
@@ -95,7 +97,8 @@ struct KeyOrder {
         return (waiting, lines.values[index].written)
     }
 
-    /// Requests of a line that ask the same as the one that begins now: they share its answer.
+    /// Dequeues the requests at the front of the queue that are identical to `request`, so that
+    /// they can share its reply.
     mutating func takeEqual(_ line: UInt64, to request: Request) -> [RequestID] {
         guard let index = lines.index(forKey: line) else { return [] }
         var equal: [RequestID] = []
@@ -106,8 +109,8 @@ struct KeyOrder {
         return equal
     }
 
-    /// Operations that wait behind one that begins now, without anything else in between: they are
-    /// done in one step with it.
+    /// Dequeues the consecutive atomic commands at the front of the queue, so that they run in one
+    /// batch with the command that is starting.
     mutating func takeOperations(_ line: UInt64) -> [(operation: Operation, id: RequestID)] {
         guard let index = lines.index(forKey: line) else { return [] }
         var taken: [(Operation, RequestID)] = []
@@ -135,7 +138,7 @@ struct KeyOrder {
 }
 
 extension Request {
-    /// The key whose requests keep their order; nil for what is about no single key.
+    /// The key by which this request is ordered; nil unless it reads or writes a single key.
     var orderedKey: Key? {
         switch self {
         case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
@@ -155,7 +158,7 @@ extension Request {
 }
 
 extension Response {
-    /// What it says was written; `.zero` for nothing.
+    /// The version that this response reports for a write or atomic command; otherwise `.zero`.
     var version: Version {
         switch self {
         case .written(let receipt): receipt.version

@@ -1,7 +1,7 @@
-/// A set of lines of `KeyOrder`. Their names are hashes already, so that no other is needed: each
-/// lies at the place that its name says, or behind it.
+/// A hash set of `PerKeySequencer` queue IDs, using open addressing with linear probing. The IDs
+/// are already hashes, so they are not hashed again.
 struct LineSet {
-    /// 0 for nothing; a power of two of them.
+    /// The hash table, in which 0 marks an empty slot. Its size is a power of two.
     private var slots = [UInt64](repeating: 0, count: Self.fewest)
     private(set) var count = 0
 
@@ -9,7 +9,7 @@ struct LineSet {
 
     func contains(_ line: UInt64) -> Bool { slots[place(of: line)] == line }
 
-    /// Where the line is, or where it belongs.
+    /// Returns the slot that holds `id`, or the empty slot in which it would be inserted.
     private func place(of line: UInt64) -> Int {
         let mask = slots.count - 1
         var place = home(of: line)
@@ -18,11 +18,11 @@ struct LineSet {
     }
 
     private func home(of line: UInt64) -> Int {
-        // The last bit is always set.
+        // Skip the lowest bit, which is set in every ID.
         Int(truncatingIfNeeded: line >> 1) & (slots.count - 1)
     }
 
-    /// - Parameter line: not 0.
+    /// - Parameter id: Must not be 0.
     mutating func insert(_ line: UInt64) {
         let place = place(of: line)
         guard slots[place] == 0 else { return }
@@ -37,7 +37,8 @@ struct LineSet {
         count -= 1
         slots[gap] = 0
         let mask = slots.count - 1
-        // Those behind it that did not fit their own place move up.
+        // Backward-shift deletion: move displaced entries into the gap, so that probing still finds
+        // them.
         var next = (gap + 1) & mask
         while slots[next] != 0 {
             let moved = slots[next]
@@ -56,7 +57,7 @@ struct LineSet {
         for line in old where line != 0 { slots[place(of: line)] = line }
     }
 
-    /// What a busy moment took goes once it is over.
+    /// Shrinks the table after a load spike, once it is less than one sixteenth full.
     mutating func giveBackRoom() {
         if slots.count > Self.fewest, count * 16 < slots.count {
             resize(to: max(Self.fewest, slots.count / 4))

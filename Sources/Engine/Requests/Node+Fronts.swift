@@ -2,18 +2,19 @@ package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// What front ends begin without a `Request`: the two most frequent commands, and programs.
+/// Entry points that front ends call without building a `Request`: fast-path GET and SET, and
+/// transactions.
 extension Node {
-    /// What a Redis client gets at QUORUM. False when it must go another way; then nothing has
-    /// happened.
+    /// Starts a Redis GET on the fast path. Returns false, without side effects, if the caller must
+    /// submit a `Request` instead.
     package mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID
     ) -> Bool {
         hasRoom && reads.begin(getting: key, hash, level: level, id, &context)
     }
 
-    /// What a Redis client sets at QUORUM. False when it must go another way; then nothing has
-    /// happened.
+    /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
+    /// caller must submit a `Request` instead.
     package mutating func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
         expiry: WallTime?, level: Consistency?, _ id: RequestID
@@ -23,8 +24,8 @@ extension Node {
                 setting: key, hash, to: value, expiry: expiry, level: level, id, &context)
     }
 
-    /// Does what a client wants done to several keys in one step. The reply comes as `.operated`,
-    /// or the names of keys are asked for by `Effect.names`.
+    /// Starts a transaction. It ends with an `.atomic` response or a failure, or with an effect
+    /// that requests the keys matching a pattern.
     package mutating func run(_ program: Program, _ request: RequestID) {
         guard context.topology != nil else {
             return context.reply(.failure(notReady), to: request)
@@ -34,8 +35,9 @@ extension Node {
         passOn()
     }
 
-    /// The key may hold a collection in pieces (docs/decisions/0048) once it is read, as far as
-    /// this node can tell: also because the same connection has just sent what may make it long.
+    /// Whether a read of the key may find a chunked collection (decision 0048), as far as this node
+    /// knows. Also true while the same connection has a request for the key in flight, which may
+    /// grow the collection.
     package func mayHavePieces(_ key: UnsafeRawBufferPointer, readBy session: UInt64) -> Bool {
         guard context.replies.order.isFree(KeyOrder.line(of: session, key.bytes)) else {
             return true
@@ -46,7 +48,7 @@ extension Node {
         return replica.store.find(key, hash)?.contentType.hasPieces ?? false
     }
 
-    /// A read has found such a collection.
+    /// Remembers that a read found a chunked collection under a key that this node does not own.
     package mutating func noteLong(_ key: Key) {
         let partition = Partition(of: key)
         guard !context.isOwner(of: partition) else { return }
@@ -55,10 +57,11 @@ extension Node {
         longElsewhere.insert(hash)
     }
 
-    /// Clients that wait for what is not there, as in BLPOP.
+    /// Number of clients that are waiting in a blocking command such as BLPOP.
     package var waitingClients: Int { operations.programs.values.count(where: \.isWaiting) }
 
-    /// Ends the wait of a client, as when its time is up. False when it waits for nothing.
+    /// Unblocks a client as CLIENT UNBLOCK does, with a timeout reply or an error. Returns false if
+    /// the client is not blocked.
     package mutating func unblock(_ session: UInt64, withError: Bool) -> Bool {
         operations.unblock(session, withError: withError, &context, &replica)
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// What clients ask, whatever face they came through.
+/// Validation and dispatch of client requests from all front ends.
 extension Node {
     mutating func onRequest(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
@@ -20,23 +20,23 @@ extension Node {
         start(request, id, after: .zero, until: end)
     }
 
-    /// Requests whose connection has been answered what it asked before about the same key.
+    /// Starts the queued requests whose predecessor on the same connection and key has its reply.
     mutating func startWaiting() {
         while let (next, written) = context.replies.order.takeReady() {
             guard context.now.instant < next.deadline else {
                 context.reply(.failure(Self.neverBegan), to: next.id)
                 continue
             }
-            // What a majority answers is never older anyway.
+            // `written` matters only at ONE: a quorum read never returns an older version.
             start(next.request, next.id, after: written, until: next.deadline)
             passOn()
         }
     }
 
-    /// What is about one key.
+    /// Starts a single-key request.
     ///
-    /// - Parameter written: the newest version that the same connection has just written to the
-    ///   key: what it reads is not older, at ONE neither (R4).
+    /// - Parameter written: The newest version that the same connection has just written to the
+    ///   key. Reads return nothing older, even at ONE (R4).
     private mutating func start(
         _ request: Request, _ id: RequestID, after written: Version, until end: Instant
     ) {
@@ -104,7 +104,7 @@ extension Node {
         }
     }
 
-    /// What is about no single key.
+    /// Starts a request that does not read or write a single key.
     private mutating func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .get, .set, .delete, .expire, .operate: break
@@ -157,8 +157,10 @@ extension Node {
             deadline: deadline, &context, &replica)
     }
 
-    /// Whether a write may end without an answer to the question if it must be stamped anew: while
-    /// an owner is away and this node is none, nobody could tell that no read has found it (W2).
+    /// Whether a SET must read the key first, to choose a version above the stored one. This
+    /// applies if this node is not an owner and an owner is unreachable. After a conflict, the
+    /// coordinator could then not prove that no read has returned the first version, which a retry
+    /// with a new version requires (W2).
     private func mustLookFirst(_ key: Key, _ level: Consistency) -> Bool {
         let partition = Partition(of: key)
         guard level != .one, !context.isOwner(of: partition), let topology = context.topology else {
@@ -183,7 +185,9 @@ extension Node {
         return false
     }
 
-    /// A version that a client gives back must be one that a node may have stamped by now.
+    /// Validates the version of a client's retry, and replies with a failure if it is invalid. The
+    /// version must not be too far ahead of this node's clock, and the retry must not preserve the
+    /// expiry.
     private mutating func accepts(
         _ retrying: Version?, keepingExpiry: Bool, _ id: RequestID
     ) -> Bool {
@@ -198,23 +202,24 @@ extension Node {
     }
 }
 
-/// What nodes say when they cannot.
+/// The failures with which a node rejects requests.
 extension Node {
     var notReady: Failure {
-        Failure(.notReady, "this node belongs to no cluster yet: \(formation.waiting(context))")
+        Failure(.notReady, "this node has not joined a cluster yet: \(formation.waiting(context))")
     }
 
     private static let neverBegan = Failure(
         .timedOut,
-        "the time was over before what this connection had asked about the key before was done;"
+        "timed out waiting for an earlier request for the same key on this connection;"
             + " nothing was written")
 
     private static let chaosIsOff = Failure(
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
-    /// The kept expiry may be another one by now, and a version names one record (V2).
+    /// The stored expiry may have changed since the first attempt, and one version must always
+    /// identify the same record (V2).
     private static let retryKeepsExpiry = Failure(
-        .badRequest, "a retry under the same version cannot keep the expiry: write anew")
+        .badRequest, "a retry under the same version cannot preserve the expiry: send a new write instead")
 
     private static func versionAhead(_ version: Version) -> Failure {
         Failure(

@@ -1,11 +1,13 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// What lets front ends wait for their turn instead of being refused what is legal: they begin a
-/// request only while there is room for it, and no faster than their client takes the answers.
+/// Backpressure for front ends, so that valid requests wait instead of being rejected. A front end
+/// starts a request only while the node has capacity, and no faster than its client reads the
+/// replies.
 extension Node {
-    /// Whether clients may begin more. Below the bounds of requests and of what waits for one peer,
-    /// because what is begun now grows before it ends (W6).
+    /// Whether front ends may start more requests. The thresholds are below the hard limits on
+    /// pending requests and on a peer's outbox (W6), because a request uses more memory as it
+    /// progresses.
     package var hasRoom: Bool {
         let limits = context.limits
         let pending = reads.count + writes.count + operations.count
@@ -17,9 +19,10 @@ extension Node {
             && written < limits.outboxBytes / 2
     }
 
-    /// Bytes that a read of the key will bring, as far as this node can tell: others may have a
-    /// newer value, and of keys that it does not own it guesses. While all values are short, none
-    /// is looked up: the bounds on the number of requests are enough for those.
+    /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
+    /// may have a newer value, and the size is guessed for keys that this node does not own.
+    /// Returns 0 for an owned key while the store has no large records, because the limit on the
+    /// number of requests then suffices.
     package func expectedBytes(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> Int {
         if !replica.store.hasLongRecords, context.isOwner(of: hash.partition) { return 0 }
         if let record = replica.store.find(key, hash) { return record.valueLength }
@@ -31,13 +34,14 @@ extension Node {
         expectedBytes(key, replica.store.hash(of: key, partition: Slot(of: key.bytes).partition))
     }
 
-    /// Whether a request of the connection about this key would begin at once, because nothing that
-    /// it asked about the key before is under way.
+    /// Whether a request for the key would start immediately, because the connection has no earlier
+    /// request for it in flight.
     package func isFree(_ key: UnsafeRawBufferPointer, for session: UInt64) -> Bool {
         context.replies.order.isFree(KeyOrder.line(of: session, key.bytes))
     }
 
-    /// Bytes that a request will hold until it is answered; nil for those that touch no value.
+    /// Estimates the bytes that a request holds until its reply is sent; nil if the request
+    /// involves no value.
     package func expectedBytes(_ request: Request) -> Int? {
         switch request {
         case .set(_, let value, _, _, _, _): value.count
@@ -51,7 +55,8 @@ extension Node {
         }
     }
 
-    /// A client waits for few enough values of other owners that they may send them, were they
-    /// suddenly as long as they can be.
+    /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent
+    /// remote reads few enough that replicas can send the replies even if all values have the
+    /// maximum size.
     private static let leastForeign = 128 << 10
 }

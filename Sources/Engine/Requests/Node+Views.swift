@@ -2,12 +2,12 @@ package import GrepvineDistCore
 import GrepvineGossip
 import GrepvineStorage
 
-/// What a node tells about the cluster as it sees it.
+/// Status reports about this node and its view of the cluster.
 extension Node {
-    /// Every member of the topology and every node that gossip knows, by id.
+    /// The status of the topology's members and of other nodes known through gossip, sorted by ID.
     package func members() -> [MemberStatus] {
         var ids = Set(context.topology?.members.map(\.id) ?? [])
-        // Whoever came, was no member and went is nobody's business.
+        // Omit dead nodes that are not part of the topology.
         ids.formUnion(
             context.gossip.members.filter { context.topology == nil || $0.liveness.isLive }.map(
                 \.id))
@@ -55,11 +55,12 @@ extension Node {
         let read = context.configuration.readConsistency
         let write = context.configuration.writeConsistency
         let first =
-            owners.contains(context.id) ? "this node owns it and answers" : "this node forwards"
+            owners.contains(context.id) ? "this node owns the key and serves it" : "this node forwards requests"
         let live = owners.filter { context.isReachable($0) }.count
-        return "\(first); of \(owners.count) owners \(live) can be reached; a read at"
+        return "\(first); \(live) of \(owners.count) owners are reachable; a read at"
             + " \(read.rawValue) waits for \(read.needed(of: owners.count)), a write at"
-            + " \(write.rawValue) goes to all and waits for \(write.needed(of: owners.count))"
+            + " \(write.rawValue) goes to all and waits for"
+            + " \(write.needed(of: owners.count))"
     }
 
     mutating func repaired(_ request: RepairRequest) -> Response {
@@ -68,20 +69,22 @@ extension Node {
         return .repair(repairReport(of: request.partition))
     }
 
-    /// - Parameter partition: nil for all that this node shares with others.
+    /// - Parameter partition: Nil to report on all partitions that this node shares with other
+    ///   nodes.
     func repairReport(of partition: Partition?) -> RepairReport {
         var report = repair.report(of: partition, context, replica)
         report.hints = hints.count
         return report
     }
 
-    /// What an operator wants to know first.
+    /// A health summary for operators: the most important problem, if any, the key count and the
+    /// memory usage.
     package var condition: NodeCondition {
         var condition = NodeCondition()
         let behind = replica.partitions.behindCount
         condition.complaint =
             unreadiness.map { "not ready: \($0)" } ?? complaint ?? gap
-            ?? (behind > 0 ? "catching up: it may lack writes of \(behind) partitions" : nil)
+            ?? (behind > 0 ? "catching up: \(behind) partitions may be missing writes" : nil)
         condition.keys = replica.store.liveKeys
         condition.memory = replica.store.usedBytes
         condition.room = replica.store.room
@@ -89,7 +92,8 @@ extension Node {
         return condition
     }
 
-    /// Members that the others hear, and with which this node has exchanged nothing for a while.
+    /// A warning about members that gossip reports as alive, but that this node has not heard from
+    /// for five seconds; nil if there are none.
     private var gap: String? {
         let (now, span) = (context.now.instant, Duration.seconds(5))
         let lost = context.peers.all.filter { peer in
@@ -100,20 +104,20 @@ extension Node {
                 ? clocks.isSilent(peer.id, for: span, now: now) : now - peer.lost > span
         }
         guard !lost.isEmpty else { return nil }
-        return "does not reach \(lost.map(\.name).shortList), which other members do: see to the"
-            + " network between the two before another node is stopped"
+        return "does not reach \(lost.map(\.name).shortList), although other members do:"
+            + " check the network between them before stopping another node"
     }
 
-    /// Somebody waits for an answer that depends on others, or that others wait for.
+    /// Whether any read, write or atomic command is still waiting for its outcome.
     package var isAnswering: Bool {
         reads.count > 0 || writes.hasUnanswered || operations.isAnswering
     }
 
-    /// Why the node is not ready to serve; nil when it is.
+    /// The reason why the node is not ready to serve requests; nil if it is ready.
     package var unreadiness: String? {
         if context.topology == nil { return notReady.message }
         if !context.time.isKnown, !context.isSoleOwner {
-            return "asking the other members for the time"
+            return "synchronising its clock with the other members"
         }
         if replica.unsynced > 0 {
             return "recovering \(replica.unsynced) partitions from their other owners"
@@ -121,8 +125,8 @@ extension Node {
         return isolation
     }
 
-    /// Most of those that share partitions with this node, itself included, must be there: fewer
-    /// answer no quorum.
+    /// Describes the loss of quorum; nil if this node reaches a majority of the nodes that own its
+    /// partitions, counting itself.
     private var isolation: String? {
         guard let topology = context.topology, let position = topology.position(of: context.id)
         else {

@@ -1,13 +1,13 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// Answers to GETs and SETs of Redis clients that went their ordinary way (docs/decisions/0040).
-/// The runtime hands them over. They are most of what a node says, so none takes memory of its own:
-/// the values lie back to back.
+/// A buffer of replies to Redis GET and SET commands that completed on the fast path (decision
+/// 0040). The runtime delivers them to the connections. These are most of a node's replies, so
+/// their values are stored contiguously, without an allocation per reply.
 package struct PlainReplies: ~Copyable {
     package enum Kind: BitwiseCopyable {
         case ok
-        /// There is no such key.
+        /// The key does not exist.
         case absent
         case value(start: Int, count: Int)
     }
@@ -37,19 +37,21 @@ package struct PlainReplies: ~Copyable {
         values.append(value)
     }
 
-    /// The replies from `first` on that are all for the same session.
+    /// Returns the range of consecutive replies, starting at `first`, that belong to the same
+    /// session.
     package func run(from first: Int) -> Range<Int> {
         var end = first + 1
         while end < replies.count, replies[end].session == replies[first].session { end += 1 }
         return first..<end
     }
 
-    /// Valid until the next change.
+    /// Returns the bytes of a `.value` reply. The pointer is valid until the buffer is next
+    /// modified.
     package func value(start: Int, count: Int) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: values.readable[start..<start + count])
     }
 
-    /// A plain reply copied into a `Response`, for callers that must keep it.
+    /// Copies a reply into a `Response`, for callers that must retain it.
     package func response(_ kind: Kind) -> Response {
         switch kind {
         case .ok: .written(WriteReceipt(version: .zero, acks: 0, owners: 0))

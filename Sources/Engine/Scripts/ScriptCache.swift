@@ -1,9 +1,11 @@
 import GrepvineTransport
 
-/// Texts of scripts by the hash that clients name them by. Each node knows those that it was sent,
-/// and says so for others: then clients send the text.
+/// This node's cache of script sources by SHA-1 digest, for EVALSHA. A node knows only the scripts
+/// that were sent to it. For any other digest it replies NOSCRIPT, and the client then sends the
+/// source.
 package struct ScriptCache {
-    /// In bytes; past it the cache begins anew.
+    /// Maximum total size of the scripts, in bytes. The cache is cleared when a new script would
+    /// exceed it.
     private static let most = 16 << 20
 
     private var texts: [String: [UInt8]] = [:]

@@ -1,12 +1,13 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
 
-/// An interpreter for the scripts of EVAL (docs/decisions/0057). It must be deterministic: a node
-/// runs a script again whenever the script needs a key that has not been read yet.
+/// An interpreter for EVAL scripts (decision 0057). It must be deterministic: a node runs a script
+/// again whenever the script needs a key that has not been read yet.
 package protocol ScriptEngine: Sendable {
-    /// Runs a script with `KEYS` and `ARGV`. A script that fails leaves `space` unchanged.
+    /// Runs a script with `KEYS` and `ARGV`. A script that fails leaves `transaction` unchanged.
     ///
-    /// - Parameter assume: nil stops the script at the first key that has not been read.
+    /// - Parameter assume: Supplies values for unread keys. If nil, the script stops at the first
+    ///   such key.
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
         in space: inout Workspace, assuming assume: ScriptAssumption?

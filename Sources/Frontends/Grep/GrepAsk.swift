@@ -1,17 +1,18 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A grep as the Redis face and the HTTP face are asked for it: a pattern, then options one by one.
+/// A grep request under construction from a pattern and a sequence of options. The Redis and HTTP
+/// front ends share it.
 struct GrepAsk {
     var query = GrepQuery("")
     var timeout: Duration?
     private var given: [String] = []
 
     init(pattern: [UInt8]) throws(GrepOptionError) {
-        query.pattern = try Self.text(pattern, "the pattern", longest: 1 << 20)
+        query.pattern = try Self.text(pattern, "pattern", longest: 1 << 20)
     }
 
-    /// An option with the bytes that came with it; nil for a flag that stands alone.
+    /// Applies an option given as raw bytes. `value` is nil for a flag without a value.
     mutating func set(_ option: GrepOption, _ value: [UInt8]?) throws(GrepOptionError) {
         try note(option)
         switch option.kind {
@@ -20,14 +21,14 @@ struct GrepAsk {
             set(&query)
         case .number(let range, let set):
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
-                throw GrepOptionError("\(option.name) takes a whole number")
+                throw GrepOptionError("\(option.name) must be an integer")
             }
             try setNumber(option, number, range, set)
         case .bytes(let set): try setBytes(option, value ?? [], set)
         case .seen(let set):
             guard let seen = GrepQuery.Seen(value ?? []) else {
                 throw GrepOptionError(
-                    "\(option.name) takes a key and a version as Grepvine printed it")
+                    "\(option.name) must be a key and a version as returned by Grepvine")
             }
             set(&query, seen)
         case .text(let longest, let set):
@@ -36,7 +37,7 @@ struct GrepAsk {
         }
     }
 
-    /// An option of a JSON object.
+    /// Applies an option given as a member of a JSON object.
     mutating func set(_ option: GrepOption, _ value: JSONValue) throws(GrepOptionError) {
         switch (option.kind, value) {
         case (_, .array(let values)) where option.isRepeatable:
@@ -45,29 +46,29 @@ struct GrepAsk {
         case (.number(let range, let set), .number(let number)):
             try note(option)
             guard let whole = Int(exactly: number) else {
-                throw GrepOptionError("\(option.name) takes a whole number")
+                throw GrepOptionError("\(option.name) must be an integer")
             }
             try setNumber(option, whole, range, set)
         case (.bytes, .text(let text)), (.text, .text(let text)), (.seen, .text(let text)):
             try set(option, Array(text.utf8))
         default:
             throw GrepOptionError(
-                "\(option.name) takes \(option.jsonKind), it was \(value.kind)")
+                "\(option.name) must be \(option.jsonKind), got \(value.kind)")
         }
     }
 
-    /// What options say together.
+    /// Returns the request after checking that it has no mutually exclusive options.
     func checked() throws(GrepOptionError) -> GrepAsk {
         for (one, other) in [("count", "files"), ("context", "before"), ("context", "after")]
         where given.contains(one) && given.contains(other) {
-            throw GrepOptionError("\(one) and \(other) exclude each other")
+            throw GrepOptionError("\(one) and \(other) are mutually exclusive")
         }
         return self
     }
 
     private mutating func note(_ option: GrepOption) throws(GrepOptionError) {
         guard option.isRepeatable || !given.contains(option.name) else {
-            throw GrepOptionError("\(option.name) is given twice")
+            throw GrepOptionError("\(option.name) is specified more than once")
         }
         given.append(option.name)
     }
@@ -78,7 +79,7 @@ struct GrepAsk {
     ) throws(GrepOptionError) {
         guard range.contains(number) else {
             throw GrepOptionError(
-                "\(option.name) is \(number), it must be \(range.lowerBound) to"
+                "\(option.name) is \(number), it must be between \(range.lowerBound) and"
                     + " \(range.upperBound)")
         }
         set(&self, number)
@@ -89,7 +90,7 @@ struct GrepAsk {
     ) throws(GrepOptionError) {
         guard bytes.count <= Key.longest else {
             throw GrepOptionError(
-                "\(option.name) is \(bytes.count) bytes, the most is \(Key.longest)")
+                "\(option.name) is \(bytes.count) bytes, the limit is \(Key.longest)")
         }
         set(&query, bytes)
     }
@@ -100,7 +101,7 @@ struct GrepAsk {
         switch value.map({ String(decoding: $0, as: UTF8.self) }) {
         case nil, "", "true", "1": true
         case "false", "0": false
-        default: throw GrepOptionError("\(option.name) takes true or false")
+        default: throw GrepOptionError("\(option.name) must be true or false")
         }
     }
 
@@ -108,16 +109,16 @@ struct GrepAsk {
         _ bytes: [UInt8], _ what: String, longest: Int
     ) throws(GrepOptionError) -> String {
         guard bytes.count <= longest else {
-            throw GrepOptionError("\(what) is \(bytes.count) bytes, the most is \(longest)")
+            throw GrepOptionError("\(what) is \(bytes.count) bytes, the limit is \(longest)")
         }
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw GrepOptionError("\(what) is not UTF-8")
+            throw GrepOptionError("\(what) is not valid UTF-8")
         }
         return text
     }
 }
 
-/// Why a grep was not understood.
+/// An invalid pattern argument or option in a grep request.
 struct GrepOptionError: Error, Equatable {
     let text: String
 

@@ -1,17 +1,18 @@
 import GrepvineDistCore
 import GrepvineEngine
 
-/// The hits of one GREP of a Redis client until the last has come: a reply begins with its length,
-/// so it cannot leave before.
+/// Buffers the hits of one GREP command until the search ends. A RESP array starts with its length,
+/// so the reply cannot be streamed.
 final class GrepCollection {
     let query: GrepQuery
     private let started: Instant
     private(set) var hits: [DocumentHit] = []
-    /// About so many bytes of reply.
+    /// Estimated size of the reply in bytes.
     private(set) var size = 0
-    /// Hits were left out because the reply would have become too large.
+    /// True if hits were dropped to keep the reply within its size limit.
     private(set) var isCut = false
-    /// The last matching line of the only document, when that has more.
+    /// The last matching line included, if the reply holds only part of a single document;
+    /// otherwise 0.
     private var lastLine = 0
     private(set) var summary: GrepSummary?
     private(set) var elapsed = Duration.zero
@@ -21,10 +22,11 @@ final class GrepCollection {
         self.started = started
     }
 
-    /// Keeps documents as long as there is room for their hits; false when there is none. One that
-    /// is too long for a whole reply is cut at a line.
+    /// Adds documents while they fit in `capacity` bytes, and returns false once one does not. If
+    /// even the first document does not fit, it is truncated at a line boundary.
     ///
-    /// - Parameter isAlone: nothing else takes room, so that waiting would bring no more.
+    /// - Parameter isOnlyBuffer: True if no other grep of the connection uses any capacity. At
+    ///   least one matching line is then included, so that paging makes progress.
     func add(_ more: [DocumentHit], room: Int, isAlone: Bool) -> Bool {
         guard !isCut else { return false }
         var left = room
@@ -60,7 +62,8 @@ final class GrepCollection {
         hits.append(part)
     }
 
-    /// `cursor` goes on behind a document, or behind a line of it.
+    /// Records the summary. If the reply was truncated, `cursor` encodes the position after the
+    /// last document or line included.
     func end(_ summary: GrepSummary, now: Instant, cursor: (GrepPosition) -> String?) {
         var summary = summary
         if isCut {
@@ -85,6 +88,6 @@ final class GrepCollection {
         return hit.lines.reduce(perLine) { $0 + $1.text.count + perLine }
     }
 
-    /// Extra bytes counted for each line, which carries the key with it.
+    /// Bytes added to the size of each line, because the reply repeats the key for every line.
     private static func overhead(of hit: DocumentHit) -> Int { hit.key.bytes.count + 64 }
 }

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineSearch
 
-/// One option of a grep, declared once for both faces: `IGNORECASE` in a Redis command is
-/// `ignorecase` in a JSON object and in the query of a URL.
+/// The definition of one grep option, shared by the Redis and HTTP front ends. `IGNORECASE` in a
+/// Redis command is `ignorecase` in a JSON object or a URL query.
 struct GrepOption: Sendable {
     typealias SetNumber = @Sendable (inout GrepAsk, Int) -> Void
     typealias SetBytes = @Sendable (inout GrepQuery, [UInt8]) -> Void
@@ -12,7 +12,8 @@ struct GrepOption: Sendable {
         case flag(@Sendable (inout GrepQuery) -> Void)
         case number(ClosedRange<Int>, SetNumber)
         case bytes(SetBytes)
-        /// A key and a version of it: two words of a Redis command, `KEY=VERSION` elsewhere.
+        /// A key and one of its versions: two arguments in a Redis command, `KEY=VERSION` over
+        /// HTTP.
         case seen(@Sendable (inout GrepQuery, GrepQuery.Seen) -> Void)
         case text(
             longest: Int = DocumentFilter.longestText,
@@ -29,7 +30,7 @@ struct GrepOption: Sendable {
         self.isRepeatable = isRepeatable
     }
 
-    /// What comes behind it in a Redis command.
+    /// Number of arguments that follow the option's name in a Redis command.
     var words: Int {
         switch kind {
         case .flag: 0
@@ -70,30 +71,31 @@ struct GrepOption: Sendable {
         GrepOption("max", .number(1...Int(Int32.max)) { $0.query.limitPerDocument = $1 }),
         GrepOption("limit", .number(1...Int(Int32.max)) { $0.query.limit = $1 }),
         GrepOption("maxbytes", .number(1...mostBytes) { $0.query.maxBytes = $1 }),
-        GrepOption("maxanswer", .number(1...mostBytes) { $0.query.maxAnswer = $1 }),
+        GrepOption("maxreplybytes", .number(1...mostBytes) { $0.query.maxAnswer = $1 }),
         GrepOption("cursor", .text(longest: GrepCursor.longest) { $0.cursor = $1 }),
         GrepOption("atleast", .seen { $0.atLeast.append($1) }, isRepeatable: true),
         GrepOption("timeout", .number(1...longestTimeout) { $0.timeout = .milliseconds($1) }),
     ]
 
-    /// The option of this name in lower case.
+    /// Returns the option with the given lower-case name.
     static func named(_ name: String) -> GrepOption? { table.first { $0.name == name } }
 
     static func unknown(_ name: String) -> GrepOptionError {
         let names = table.map(\.name).joined(separator: ", ")
-        return GrepOptionError("unknown option '\(name)'; there is \(names)")
+        return GrepOptionError("unknown option '\(name)'; valid options are \(names)")
     }
 
     @Sendable private static func addGlob(
         _ query: inout GrepQuery, _ glob: String
     ) throws(GrepOptionError) {
         guard query.filter.globs.count < DocumentFilter.mostGlobs else {
-            throw GrepOptionError("there are at most \(DocumentFilter.mostGlobs) globs")
+            throw GrepOptionError("too many globs, the limit is \(DocumentFilter.mostGlobs)")
         }
         query.filter.globs.append(glob)
     }
 
-    /// The first one is read where the search begins, as the pattern is.
+    /// Combines a JSON path with the earlier ones. A single path is not parsed here but, like the
+    /// pattern, when the search starts.
     @Sendable private static func addJSONPath(
         _ query: inout GrepQuery, _ path: String
     ) throws(GrepOptionError) {

@@ -13,7 +13,7 @@ extension GrepAsk {
             }
         } else {
             guard let parameters = request.parameters else {
-                throw .badRequest("an escape in the query is malformed")
+                throw .badRequest("invalid percent-encoding in the query string")
             }
             do throws(GrepOptionError) {
                 self = try GrepAsk(parameters)
@@ -27,14 +27,14 @@ extension GrepAsk {
         _ request: HTTPRequest, _ body: UnsafeRawBufferPointer
     ) throws(HTTPProblem) -> [JSONValue.Member] {
         guard (request.query ?? "").isEmpty else {
-            throw .badRequest("a POST has its options in the body and none in the query")
+            throw .badRequest("a POST request must pass its options in the body, not in the query string")
         }
         let type = request.header("content-type") ?? "application/json"
         let essence = type.prefix { $0 != ";" && $0 != " " }.lowercased()
         guard essence == "application/json" else {
             throw HTTPProblem(
                 415, "unsupported-media-type",
-                "the body is \(essence.prefix(64)), send application/json")
+                "content type is \(essence.prefix(64)), it must be application/json")
         }
         do throws(JSONError) {
             guard case .object(let members) = try JSONValue(decoding: body) else {
@@ -47,14 +47,14 @@ extension GrepAsk {
     }
 
     private static let pattern = "pattern"
-    private static let noPattern = GrepOptionError("there is no pattern")
+    private static let noPattern = GrepOptionError("pattern is required")
 
     private init(_ members: [JSONValue.Member]) throws(GrepOptionError) {
         guard let pattern = members.first(where: { $0.name == Self.pattern }) else {
             throw Self.noPattern
         }
         guard case .text(let text) = pattern.value else {
-            throw GrepOptionError("pattern takes a string, it was \(pattern.value.kind)")
+            throw GrepOptionError("pattern must be a string, got \(pattern.value.kind)")
         }
         try self.init(pattern: Array(text.utf8))
         for member in members where member.name != Self.pattern {
@@ -66,7 +66,7 @@ extension GrepAsk {
     private init(_ parameters: [HTTPParameter]) throws(GrepOptionError) {
         let patterns = parameters.filter { $0.name == Array(Self.pattern.utf8) }
         guard let pattern = patterns.first else { throw Self.noPattern }
-        guard patterns.count == 1 else { throw GrepOptionError("pattern is given twice") }
+        guard patterns.count == 1 else { throw GrepOptionError("pattern is specified more than once") }
         try self.init(pattern: pattern.value)
         for parameter in parameters where parameter != pattern {
             let name = String(decoding: parameter.name.prefix(64), as: UTF8.self)

@@ -1,15 +1,16 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// One grep on its way to an HTTP client: a line of JSON for each hit, and a last one that says how
-/// complete they are. What the client has not taken waits here as hits, of which there is one
-/// batch and no more.
+/// Streams the result of one grep to an HTTP client as JSON Lines: one record per hit, then a
+/// summary. At most one batch of hits is buffered while the client reads.
 struct HTTPGrep {
+    /// Tells the session what to do after `write(to:upTo:)`.
     enum Step {
-        /// The client must read first.
+        /// The output buffer is full; writing resumes after the client has read from it.
         case paused
         case wantsMore(stream: UInt64)
-        /// The answer is whole; a stream that is still open must be closed.
+        /// The response is complete. If `stream` is not nil, the search is still running and must
+        /// be cancelled.
         case ended(stream: UInt64?)
     }
 
@@ -23,12 +24,12 @@ struct HTTPGrep {
     private var records: GrepRecords
     private var failure: Failure?
 
-    /// Bytes that leave as one chunk, about.
+    /// Approximate size of one HTTP chunk in bytes.
     private static let chunk = 64 << 10
     static let contentType = "application/x-ndjson"
 
     init(_ query: GrepQuery, _ request: HTTPRequest, started: Instant) {
-        // A body without a length or chunks ends with the connection.
+        // Without chunked encoding, only closing the connection can mark the end of the body.
         keepsAlive = request.keepsAlive && request.takesChunks
         isHead = request.isHead
         inChunks = request.takesChunks

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Why a request over HTTP did not succeed: a problem document (RFC 9457). `code` is stable and
-/// for programs, `detail` for people.
+/// An HTTP error response in the problem details format (RFC 9457). `code` is stable and
+/// machine-readable; `detail` is for humans.
 struct HTTPProblem: Error, Equatable {
     let status: Int
     let code: String
@@ -53,7 +53,7 @@ struct HTTPProblem: Error, Equatable {
         }
     }
 
-    /// The document, ended with a line feed.
+    /// The JSON body of the response, terminated by a newline.
     var document: [UInt8] {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in

@@ -1,6 +1,6 @@
 import GrepvineTransport
 
-/// One resource of the HTTP face, declared once.
+/// An HTTP endpoint: its path and the methods that it allows.
 struct HTTPRoute: Sendable {
     enum Resource: Sendable, CaseIterable {
         case live, ready, metrics, grep
@@ -8,7 +8,7 @@ struct HTTPRoute: Sendable {
 
     let resource: Resource
     let path: String
-    /// HEAD is among them wherever GET is.
+    /// The allowed methods. Every route that allows GET also allows HEAD.
     let methods: [String]
 
     static let table: [HTTPRoute] = [
@@ -18,18 +18,19 @@ struct HTTPRoute: Sendable {
         HTTPRoute(resource: .grep, path: "/v1/grep", methods: ["GET", "HEAD", "POST"]),
     ]
 
-    /// Where a request leads to.
+    /// Returns the route for a request. Throws 404 for an unknown path and 405 for a method that is
+    /// not allowed.
     static func of(_ request: HTTPRequest) throws(HTTPProblem) -> HTTPRoute {
         guard let route = table.first(where: { $0.path == request.path }) else {
             let paths = table.map(\.path).joined(separator: ", ")
             throw HTTPProblem(
                 404, "not-found",
-                "there is nothing at \(request.path.prefix(256)); there is \(paths)")
+                "unknown path \(request.path.prefix(256)); valid paths are \(paths)")
         }
         guard route.methods.contains(request.method) else {
             let methods = route.methods.joined(separator: ", ")
             throw HTTPProblem(
-                405, "method-not-allowed", "\(route.path) takes \(methods)",
+                405, "method-not-allowed", "method not allowed; \(route.path) accepts \(methods)",
                 headers: [HTTPHeader("allow", methods)])
         }
         return route

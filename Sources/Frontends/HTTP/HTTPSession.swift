@@ -2,28 +2,28 @@ package import GrepvineDistCore
 package import GrepvineEngine
 package import GrepvineTransport
 
-/// The HTTP face of one connection. Pure, as the other faces: bytes in, bytes out, and a node in
-/// between. Requests are answered one after the other.
+/// The server side of one HTTP connection. It does no I/O: it parses an input buffer, calls the
+/// node and fills an output buffer. Requests are handled one at a time.
 package struct HTTPSession {
     package let id: UInt64
     package private(set) var isOver = false
     private let decoder = HTTPRequestDecoder(limits: HTTPLimits(body: Self.largestBody))
-    /// A client that held its body back was told to send it.
+    /// True if `100 Continue` was sent for the current request.
     private var hasContinued = false
-    /// What is being answered and not at once.
+    /// The grep response that is being streamed, if any.
     private var grep: HTTPGrep?
     /// The number of the latest request passed to the node.
     private var lastNumber: UInt64 = 0
 
-    /// Bytes of a request's body.
+    /// Maximum size of a request body in bytes.
     package static let largestBody = 1 << 20
 
     package init(id: UInt64) { self.id = id }
 
-    /// Whether there is something to do before the node says more.
+    /// False if the connection is closing or is waiting for the node's next batch of hits.
     package var wantsInput: Bool { !isOver && grep?.isWaiting != true }
 
-    /// The client waits for the rest of an answer.
+    /// True while a grep response is in progress.
     package var isStreaming: Bool { grep != nil }
 
     package mutating func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
@@ -67,7 +67,7 @@ package struct HTTPSession {
     }
 }
 
-/// Greps: the only answers that come in parts.
+/// Streaming of grep results. All other responses are written at once.
 extension HTTPSession {
     private mutating func open(_ ask: GrepAsk, _ request: HTTPRequest, _ node: inout Node) {
         lastNumber += 1
@@ -76,7 +76,7 @@ extension HTTPSession {
         node.handle(.request(.grep(ask.query), id, deadline: ask.timeout), at: node.now)
     }
 
-    /// An answer of the node.
+    /// Handles the node's response to request `number`. Responses to earlier requests are ignored.
     package mutating func deliver(
         _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
@@ -84,12 +84,13 @@ extension HTTPSession {
         switch response {
         case .hits(let batch): grep?.take(batch, now: node.now.instant)
         case .failure(let failure): grep?.fail(failure)
-        default: grep?.fail(Failure(.badRequest, "the node gave no hits"))
+        default: grep?.fail(Failure(.badRequest, "unexpected response to a grep request"))
         }
         proceed(&node, &output)
     }
 
-    /// Writes what there is as long as the client reads, and asks for more once it has it all.
+    /// Writes buffered hits until the output buffer is full, and requests the next batch once all
+    /// are written.
     private mutating func proceed(_ node: inout Node, _ output: inout IOBuffer) {
         guard var grep, !grep.isWaiting else { return }
         let step = grep.write(to: &output, upTo: RedisConnection.pauseOutput)

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// An answer in plain text.
+/// A plain-text 200 response, used by `/livez`, `/readyz` and `/metrics`.
 struct HTTPText {
     var type = "text/plain; charset=utf-8"
     var text = "ok\n"

@@ -2,8 +2,9 @@ package import GrepvineDistCore
 package import GrepvineEngine
 package import GrepvineTransport
 
-/// The other end of `RPCSession`: a connection that this node made to a peer. After the greeting it
-/// carries this node's frames and nothing comes back; the peer answers on its own link.
+/// An RPC connection that this node opened to a peer, which serves it with an `RPCSession`. After
+/// the handshake it carries frames in one direction only; the peer replies over its own outbound
+/// connection.
 package struct LinkSession {
     package enum State: Hashable, Sendable {
         case greeting
@@ -17,7 +18,7 @@ package struct LinkSession {
 
     package init(peer: NodeID) { self.peer = peer }
 
-    /// The first frame, once the connection stands.
+    /// Writes the hello frame. Call this once the connection is established.
     package func greet(node: borrowing Node, output: inout IOBuffer) {
         let header = FrameHeader(
             kind: FrameKind.hello.rawValue, requestID: 1, epoch: node.context.topology?.epoch ?? 0)
@@ -45,7 +46,8 @@ package struct LinkSession {
         return outcome
     }
 
-    /// The peer must be who gossip says it is.
+    /// Completes the handshake if the remote node has the expected ID, and closes the connection
+    /// otherwise.
     private mutating func welcome(_ body: UnsafeRawBufferPointer, node: inout Node) {
         guard let welcome = try? Welcome(decoding: body), welcome.node == peer else {
             state = .over

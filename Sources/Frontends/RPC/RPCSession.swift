@@ -3,45 +3,49 @@ package import GrepvineEngine
 import GrepvineStorage
 package import GrepvineTransport
 
-/// The RPC face of one accepted connection: a greeting, then requests of a client or frames of a
-/// peer. Pure: bytes in, bytes out, and a node in between.
+/// The server side of one RPC connection: a handshake, then either client requests or frames from a
+/// peer. It does no I/O: it parses an input buffer, calls the node and fills an output buffer.
 package struct RPCSession {
     package enum State: Hashable, Sendable {
         case greeting
         case client
         case peer(NodeID)
-        /// Nothing more is read; what is written is still sent.
+        /// No more input is read. Buffered output is still sent.
         case over
     }
 
     package let id: UInt64
-    /// Where the caller is, for the log.
+    /// The remote address, for logging.
     package let address: String
     package private(set) var state = State.greeting
-    /// Requests of the client that have no answer yet.
+    /// Number of client requests that have no response yet.
     package private(set) var open = 0
-    /// Values that they hold, of those that are large, and the bytes of all.
+    /// Sizes of the large values held by pending requests, by request number. `valueBytes` is their
+    /// sum.
     private var values: [UInt64: Int] = [:]
     private var valueBytes = 0
-    /// The node has no room for what comes next: it is to be tried again once it has.
+    /// True if the node had no capacity for the next request. The caller retries `receive` once it
+    /// has.
     package private(set) var isStarved = false
-    /// For values that the next frames ask for.
+    /// Tracks the cold values that must be loaded from disk before the next frames are handled.
     package var wait = ValueWait()
-    /// So many of the next frames read only what is there.
+    /// Number of upcoming frames that have already been checked for cold values.
     private var looked = 0
-    /// So many questions of the next frame have their answers already.
+    /// Number of items in the current batch frame that have already been replied to.
     private var answered = 0
-    /// The life of the peer that greeted, and as of which `PeerTable.lives` it was the latest.
+    /// The boot epoch from the peer's handshake, and the peer table's boot counter at the time when
+    /// that epoch was last found to be current.
     private var life: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
     private let decoder = FrameDecoder(limit: FrameHeader.longestFrame)
-    /// Made with the first body that needs it.
+    /// Created on demand for the first compressed body.
     private var decompressor: BodyDecompressor?
 
-    /// A client with so many open requests is not read from.
+    /// Reading from a client pauses when it has this many pending requests.
     static let mostOpen = 4096
-    /// Nor one that waits for values of so many bytes.
+    /// Reading from a client pauses when its pending requests hold this many bytes of values.
     private static let mostBytes = 16 << 20
-    /// Shorter values are bounded by the number of requests.
+    /// Smaller values are not tracked, because `maxPendingRequests` already bounds their total
+    /// size.
     private static let shortest = 4 << 10
 
     package init(id: UInt64, address: String) {
@@ -49,20 +53,23 @@ package struct RPCSession {
         self.address = address
     }
 
-    /// Whether to read on: false while the client waits for too many answers.
+    /// False while back-pressure applies, while cold values are loading, and once the connection is
+    /// closing.
     package var wantsInput: Bool {
         open < Self.mostOpen && valueBytes < Self.mostBytes && !isStarved && state != .over
             && !wait.isOn
     }
 
-    /// Takes whole frames off the input until there are none, or too much is open.
+    /// Handles complete frames from `input` until none is left or back-pressure applies.
     ///
-    /// - Parameter waits: may it leave frames in the input until the disk has what they ask for?
+    /// - Parameter canDefer: Whether frames may stay in `input` until their cold values are loaded
+    ///   from disk.
     package mutating func receive(
         _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer, waits: Bool = true
     ) {
         isStarved = false
-        // Small questions may have large answers, and those of owners are there at once.
+        // Check the output size too: a small request can have a large reply, and replica reads
+        // reply immediately.
         while wantsInput, output.count < RedisConnection.pauseOutput {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore: return
@@ -77,20 +84,22 @@ package struct RPCSession {
                     return
                 }
                 accept(header, body, node: &node, output: &output)
-                // Then the same frame comes again.
+                // A frame that was not handled completely stays in the input and is decoded again.
                 if !isStarved, answered == 0 { input.consume(length) }
             }
         }
     }
 
-    /// Whether the frame may ask for values that are on the disk alone, and can wait for them.
+    /// Returns true for an uncompressed read frame, which can be deferred until its cold values are
+    /// loaded.
     private func mayWait(for header: FrameHeader) -> Bool {
         let kind = FrameKind(rawValue: header.kind)
         return !header.flags.contains(.compressed)
             && (kind == .read || kind == .gets && state == .client)
     }
 
-    /// What the next frames read and the disk must give: it does many at once.
+    /// Scans the upcoming read frames for cold values, so that the disk can load them in one batch.
+    /// Returns true if the session must wait for them.
     private mutating func mustWait(
         _ input: UnsafeMutableRawBufferPointer, _ node: borrowing Node
     ) -> Bool {
@@ -119,7 +128,7 @@ package struct RPCSession {
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
         let isWaiting = wait.begin(node.replica.store.absentValues(of: keys))
-        // The first of them is done now.
+        // The caller handles the first of the checked frames now.
         if !isWaiting { looked -= 1 }
         return isWaiting
     }
@@ -141,7 +150,7 @@ package struct RPCSession {
             answerAsOwner(header, body, node: &node, output: &output)
         case (.client, .missed):
             guard !node.keepHint(ofClient: body) else { return }
-            node.note(invalidFrame: "undecodable report of a missed write", from: address)
+            node.note(invalidFrame: "cannot decode missed-write report", from: address)
             state = .over
         case (.peer(let peer), _):
             guard isPresent(peer, node) else {
@@ -150,7 +159,7 @@ package struct RPCSession {
             }
             node.handle(.frame(header, body: body, from: peer), at: node.now)
         default:
-            node.note(invalidFrame: "frame of kind \(header.kind) before a greeting", from: address)
+            node.note(invalidFrame: "unexpected frame of kind \(header.kind)", from: address)
             state = .over
         }
     }
@@ -163,12 +172,14 @@ package struct RPCSession {
         case .done: answered = 0
         case .paused(let count): answered = count
         case .invalid:
-            node.note(invalidFrame: "undecodable replica frame", from: address)
+            node.note(invalidFrame: "cannot decode replica request", from: address)
             state = .over
         }
     }
 
-    /// What an owner has promised a later life of a peer, it must not undo for an earlier one (R5).
+    /// Returns false if the peer has restarted since the handshake. Late frames from its previous
+    /// boot must be dropped, because they could invalidate what this replica has already reported
+    /// to the recovering peer (R5).
     private mutating func isPresent(_ peer: NodeID, _ node: borrowing Node) -> Bool {
         guard life.seen != node.context.peers.lives else { return true }
         life.seen = node.context.peers.lives
@@ -181,13 +192,14 @@ package struct RPCSession {
     ) {
         let decompressor = self.decompressor ?? BodyDecompressor()
         self.decompressor = decompressor
-        // One unusually large body must not be paid for as long as the connection lives.
+        // Shrink the buffer, so that one large body does not pin memory for the lifetime of the
+        // connection.
         defer { decompressor.shrink() }
         do throws(BodyError) {
             let whole = try decompressor.decompress(body, limit: FrameHeader.longestFrame)
             var header = header
             header.flags.remove(.compressed)
-            // `whole` lives in the decompressor.
+            // `decompressed` points into the decompressor's buffer.
             withExtendedLifetime(decompressor) {
                 accept(header, whole, node: &node, output: &output)
             }
@@ -202,7 +214,7 @@ package struct RPCSession {
         output: inout IOBuffer
     ) {
         guard let hello = try? Hello(decoding: body) else {
-            node.note(invalidFrame: "undecodable greeting", from: address)
+            node.note(invalidFrame: "cannot decode handshake", from: address)
             state = .over
             return
         }
@@ -237,10 +249,11 @@ package struct RPCSession {
         }
         open += 1
         guard let request else {
-            let failure = Failure(.badRequest, "the request cannot be decoded; nothing was done")
+            let failure = Failure(.badRequest, "cannot decode the request; nothing was executed")
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
-        // The write that this one repeats may lie at an owner, under a stamp that must be beaten.
+        // Advance the clock past the client's. If this write is a retry, a replica may hold the
+        // first attempt, and the retry needs a higher timestamp.
         guard node.context.observe(header.clock) || !request.isWrite else {
             let failure = Failure(
                 .badRequest,
@@ -257,7 +270,7 @@ package struct RPCSession {
         valueBytes += size - (values.updateValue(size, forKey: number) ?? 0)
     }
 
-    /// Writes the answer to a request.
+    /// Writes the response to request `number` and releases what the request held.
     package mutating func deliver(
         _ response: Response, _ number: UInt64, node: borrowing Node, output: inout IOBuffer
     ) {
@@ -272,7 +285,7 @@ package struct RPCSession {
 }
 
 extension Node {
-    /// Somebody sent what is no frame; the connection ends.
+    /// Counts and logs an invalid frame. The caller closes the connection.
     package mutating func note(invalidFrame reason: String, from address: String) {
         context.metrics.invalidFrames += 1
         context.log(

@@ -3,42 +3,45 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// A command that the node is asked about, one request a key. One with more keys than may wait at
-/// once stays at the head of the input until the last of them is asked for.
+/// A Redis command whose requests, usually one per key, are being submitted to the node. If
+/// back-pressure interrupts the submission, the command stays at the head of the input until its
+/// last request is sent.
 struct Asking {
-    /// What the node is asked: about the next key of the command, unless it says otherwise.
+    /// The kind of request to send. It applies to the command's next key unless noted otherwise.
     enum Question {
         case value
         case set(SetOptions)
-        /// The next key and the value behind it (MSET).
+        /// Sets the next key to the argument that follows it (MSET).
         case pair
         case deletion
         case expiry(Expiration)
         case explanation
-        /// Which version the key has.
+        /// Reads the key's current version for WATCH.
         case watch
-        /// Does it in one step to the key that is this argument. A script that turns out to touch
-        /// others goes on as the program.
+        /// Runs an atomic command on the key at argument index `key`. A script that turns out to
+        /// access other keys is rerun as the `fallback` transaction.
         case operation(Operation, key: Int, widening: Program? = nil)
-        /// Does it in one step to several keys.
+        /// Runs a transaction over several keys.
         case program(Program)
-        /// Walks all keys.
+        /// Scans the keyspace of the cluster.
         case walk(KeyWalk)
         case flush
     }
 
     let question: Question
     let form: RESPForm
-    /// Requests in all, and how many of them were made.
+    /// Total number of requests. `sentCount` of them have been sent.
     let parts: Int
-    /// The command waits until earlier ones are answered, and later ones wait for its answer.
+    /// If true, the command starts after all earlier commands have completed, and later commands
+    /// wait for its reply.
     let standsAlone: Bool
     var begun = 0
-    /// The number of the first one.
+    /// The request number of the command's first request.
     var first: UInt64 = 0
-    /// Some key was refused: no more of them are asked for.
+    /// True once a request has failed. The remaining requests are then not sent.
     private(set) var hasFailed = false
-    /// Where its arguments lie, and its length, once it has to wait.
+    /// Positions of the arguments in the input buffer. Saved, with `length`, when the command has
+    /// to wait.
     var places: [RESPPlace] = []
     var length = 0
 
@@ -49,7 +52,7 @@ struct Asking {
         self.standsAlone = standsAlone
     }
 
-    /// A request failed; it may be one of an earlier command.
+    /// Marks the command as failed if request `number` is one of its own.
     mutating func failed(_ number: UInt64) {
         if number &- first < UInt64(begun) { hasFailed = true }
     }

@@ -24,36 +24,38 @@ struct ClientState {
     /// Whether even GET and SET must be dispatched through the command table.
     var needsGeneralPath: Bool { transaction != nil || isListening || isTracking || database > 0 }
 
-    /// A client with RESP2 that has subscribed cannot tell messages from other answers.
+    /// True for a subscribed RESP2 client. It cannot distinguish messages from replies, so most
+    /// commands are rejected.
     var onlyListens: Bool { isListening && version == .two }
 
-    /// Names stand between blanks in lists.
+    /// Returns true if `text` has only printable ASCII and no spaces, which separate the fields of
+    /// CLIENT LIST.
     static func isName(_ text: String) -> Bool {
         text.utf8.allSatisfy { (0x21...0x7e).contains($0) }
     }
 }
 
-/// Commands between MULTI and EXEC. They wait in the session, and EXEC puts them before the rest of
-/// the input: their replies are the elements of its own.
+/// The commands that a client has queued between MULTI and EXEC.
 struct Transaction {
-    /// Names and arguments.
+    /// Each command as its name followed by its arguments.
     var commands: [[[UInt8]]] = []
     var bytes = 0
-    /// Some command was refused, so none of them will be done.
+    /// True if a command was rejected while queueing. EXEC then fails with EXECABORT.
     var isRefused = false
 }
 
-/// What WATCH has seen.
+/// The keys that a client watches with WATCH, and their versions at that time.
 struct Watch {
     var keys: [Key] = []
-    /// Versions of the watched keys answered so far, in order, including those of tombstones.
+    /// Versions received so far, in the order of `keys`. A deleted key has the version of its
+    /// tombstone.
     var versions: [Version] = []
 }
 
-/// Which commands get no reply (CLIENT REPLY).
+/// Selects the commands whose replies are suppressed (CLIENT REPLY).
 enum Silence {
     case none
-    /// `isNew`: the command that says so is still under way.
+    /// CLIENT REPLY SKIP. `isNew` is true while that command itself is still executing.
     case nextCommand(isNew: Bool)
     case allCommands
 

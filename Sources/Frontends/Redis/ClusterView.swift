@@ -2,26 +2,27 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineGossip
 
-/// The cluster as clients of Redis Cluster are shown it: each partition has one master, the first
-/// of its owners that can serve now, and every node is a master of its share. Nobody is a replica,
-/// though every owner answers: to these clients a node has one role, and needs one that can be
-/// written to.
+/// The topology as presented to Redis Cluster clients. Each partition's master is the first of its
+/// owners that can serve requests now.
+///
+/// Every node is reported as a master and none as a replica, although any owner accepts requests:
+/// these clients assume one role per node and write only to masters.
 struct ClusterView {
-    /// Contiguous slots with one master.
+    /// A contiguous range of slots with the same master.
     struct Range {
         let first: Slot
         let last: Slot
-        /// Index into the members of the topology; nil when no owner can be reached.
+        /// Index into the topology's members; nil if no owner is reachable.
         let master: Int?
     }
 
-    /// Where clients find each member of the topology, and whether it can serve.
-    let faces: [(address: Address, respPort: UInt16, standing: Serving)]
+    /// The client-facing address and the availability of each member, in topology order.
+    let faces: [(address: Address, respPort: UInt16, availability: Serving)]
     let ranges: [Range]
 
     init(_ node: borrowing Node) {
         let members = node.context.topology?.members ?? []
-        var faces: [(address: Address, respPort: UInt16, standing: Serving)] = []
+        var faces: [(address: Address, respPort: UInt16, availability: Serving)] = []
         for member in members {
             let (address, respPort) = node.context.face(of: member)
             faces.append((address, respPort, node.context.standing(of: member.id, node.replica)))
@@ -31,8 +32,8 @@ struct ClusterView {
         var master: Int?
         for partition in Partition.all where !members.isEmpty {
             let next = node.context.topology?.ownerIndexes(of: partition).map { Int($0) }
-                .filter { faces[$0].standing != .away }
-                .min { faces[$0].standing < faces[$1].standing }
+                .filter { faces[$0].availability != .away }
+                .min { faces[$0].availability < faces[$1].availability }
             let start = partition.number * Partition.slots
             if start > 0, next != master {
                 ranges.append(Range(first: first, last: Slot(number: start - 1), master: master))
@@ -48,6 +49,6 @@ struct ClusterView {
         self.ranges = ranges
     }
 
-    /// The ranges of a member.
+    /// Returns the slot ranges whose master is the member with the given index.
     func ranges(of member: Int) -> [Range] { ranges.filter { $0.master == member } }
 }

@@ -1,13 +1,13 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A command whose reply waits for others, as SLOWLOG tells it: no memory of its own, for there is
-/// one with every command that waits.
+/// The start time and abbreviated arguments of a command in flight, for SLOWLOG and the latency
+/// statistics. Every command that waits has one, so it does not allocate.
 struct AskedCommand {
-    /// In `RESPCommandSpec.table`.
+    /// The command's index in `RESPCommandSpec.table`.
     let spec: Int
     let began: Instant
-    /// The first bytes of the first argument.
+    /// Inline storage for the first 24 bytes of the first argument.
     private var words: (UInt64, UInt64, UInt64) = (0, 0, 0)
     private let count: Int
 
@@ -28,7 +28,7 @@ struct AskedCommand {
         }
     }
 
-    /// Name and first argument, which may be cut.
+    /// The command name and its first argument, truncated as in Redis's SLOWLOG.
     var text: [[UInt8]] {
         let name = Array(RESPCommandSpec.table[spec].name.utf8)
         guard count > 0 else { return [name] }
@@ -38,26 +38,30 @@ struct AskedCommand {
     }
 }
 
-/// What the Redis clients of this node ask, for those who operate it: how often each command, which
-/// of them waited for long, and every one as it comes (SLOWLOG, LATENCY, MONITOR, INFO).
+/// Call counts, slow log, latency history and monitors for the Redis clients of one node (INFO
+/// commandstats, SLOWLOG, LATENCY, MONITOR).
 ///
-/// Time is what clients wait for other owners. What a node does by itself takes no time here.
+/// Latency is the time that a client waits for its reply from the replicas. A command that the node
+/// replies to immediately is counted but not timed.
 package final class CommandLog {
-    /// What CONFIG SET may change.
+    /// The settings that CONFIG SET can change.
     struct Limits {
-        /// Microseconds; negative for none, 0 for all.
+        /// `slowlog-log-slower-than` in microseconds. A negative value disables the slow log; 0
+        /// logs every timed command.
         var slowerThan: Int64 = 10_000
         var mostSlow = 128
-        /// Milliseconds; 0 for none.
+        /// `latency-monitor-threshold` in milliseconds; 0 disables the latency monitor.
         var spikesFrom: Int64 = 0
     }
 
+    /// Call count and latency of one command.
     struct Usage {
         var calls: UInt64 = 0
-        /// Calls that waited, and for how many microseconds in all.
+        /// Number of calls that waited for a reply. `totalMicroseconds` is the sum of their
+        /// latencies.
         var waits: UInt64 = 0
         var waited: UInt64 = 0
-        /// By the number of binary digits of the microseconds.
+        /// Call counts, indexed by the bit length of the latency in microseconds.
         var histogram: [UInt64] = []
     }
 
@@ -75,20 +79,20 @@ package final class CommandLog {
         let milliseconds: Int64
     }
 
-    // The thread of the node is the only user.
+    // Exclusivity checks are unnecessary, because only the node's thread accesses this object.
     @exclusivity(unchecked) private(set) var usage = Array(
         repeating: Usage(), count: RESPCommandSpec.table.count)
-    /// The latest slow commands. Once there are as many as are kept, the next one takes the place
-    /// of the oldest: when a client sends much at once, all of it is slow.
+    /// The slow log, as a ring buffer that overwrites its oldest entry. Appending must be cheap,
+    /// because every command of a long pipeline can be slow.
     @exclusivity(unchecked) private var ring: [Slow] = []
     @exclusivity(unchecked) private var oldest = 0
-    /// The number of the next slow command.
+    /// The ID of the next slow log entry.
     @exclusivity(unchecked) private var nextSlow: UInt64 = 0
     @exclusivity(unchecked) private(set) var limits = Limits()
-    /// Earliest first.
+    /// Latency spikes, oldest first.
     private(set) var spikes: [Spike] = []
     private static let mostSpikes = 160
-    /// Clients that see every command.
+    /// IDs of the clients in MONITOR mode.
     private var monitors: Set<UInt64> = [] { didSet { isMonitored = !monitors.isEmpty } }
     @exclusivity(unchecked) private(set) var isMonitored = false
 
@@ -123,14 +127,14 @@ package final class CommandLog {
         oldest = (oldest + 1) % ring.count
     }
 
-    /// Latest first.
+    /// The slow log entries, newest first.
     var slow: [Slow] { (ring[oldest...] + ring[..<oldest]).reversed() }
 
     func forgetSlow() { (ring, oldest) = ([], 0) }
 
     func forgetSpikes() { spikes = [] }
 
-    /// What INFO does not count any more (`NodeReport.counts`).
+    /// The values of `InfoReport.counters` at the last CONFIG RESETSTAT. INFO subtracts them.
     private(set) var countsBefore: [String: UInt64] = [:]
 
     func forgetUsage(_ counts: [String: UInt64]) {
@@ -142,7 +146,7 @@ package final class CommandLog {
         if isOn { monitors.insert(client) } else { monitors.remove(client) }
     }
 
-    /// The line that MONITOR shows of a command, and who sees it.
+    /// Formats a command for MONITOR. Returns the line and the IDs of the clients that receive it.
     func line(
         _ arguments: RESPArguments, from session: RedisConnection, now: WallTime
     ) -> (text: [UInt8], clients: [UInt64]) {
@@ -179,7 +183,8 @@ extension CommandLog.Usage {
         histogram[64 - microseconds.leadingZeroBitCount] += 1
     }
 
-    /// Microseconds, powers of two, and how many commands waited no longer.
+    /// The cumulative histogram: for each power-of-two limit in microseconds, the number of calls
+    /// with a lower latency.
     var buckets: [(limit: UInt64, count: UInt64)] {
         var sum: UInt64 = 0
         var buckets: [(limit: UInt64, count: UInt64)] = []

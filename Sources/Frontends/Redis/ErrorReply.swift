@@ -9,11 +9,12 @@ enum ErrorReply {
 
     static func noRoom(_ node: borrowing Node) -> String {
         node.replica.store.keeper?.refuses == true
-            ? "OOM the disk of this node has no room for this value; nothing was written"
+            ? "OOM not enough disk space on this node; nothing was written"
             : "OOM command not allowed when used memory > 'max-memory'; nothing was written"
     }
 
-    /// Redis clients look at the first word of an error.
+    /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients
+    /// match on.
     static func text(for failure: Failure) -> String {
         let word =
             switch failure.code {

@@ -1,17 +1,19 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// Which keys a SCAN answers: Redis's glob of `*`, `?`, `[…]` and `\`, a type, and a database.
+/// Selects the keys that SCAN and KEYS return, by Redis glob pattern (`*`, `?`, `[…]`, `\`), type
+/// and database.
 struct KeyFilter {
     var pattern: [UInt8]?
-    /// What `ContentType.kind` says; nil for all.
+    /// The required `ContentType.kind`; nil for any type.
     var kind: UInt8?
-    /// Nil for all keys under the names that nodes know them by.
+    /// The database to list. Nil selects all databases and keeps the database prefix in key names.
     var database: Int?
-    /// Scripts are told these names as well.
+    /// If true, matching keys keep their database prefix, as scripts need.
     var isForScript = false
 
-    /// The name that a client is told; nil for a key that is not wanted.
+    /// Returns the name to report for a stored key, or nil if the key is in another database or
+    /// does not match the pattern.
     func name(of key: [UInt8]) -> [UInt8]? {
         let known = database.map { Database.name(of: key, in: $0) } ?? key
         guard let known else { return nil }

@@ -1,30 +1,31 @@
 import GrepvineDistCore
 import GrepvineEngine
 
-/// What KEYS, SCAN and DBSIZE ask of the cluster.
+/// The parameters of a cluster-wide key scan for KEYS, SCAN, RANDOMKEY or DBSIZE.
 struct KeyWalk {
-    /// So many keys are asked for at a time.
+    /// Default number of keys requested per page.
     static let keysPerPage = 10_000
 
     let form: RESPForm
     let filter: KeyFilter
-    /// Go on until there are no more.
+    /// If true, pages are requested until the keyspace is exhausted.
     var isOfAll = false
     var cursor: UInt64 = 0
-    /// So many keys are asked for at a time.
+    /// Number of keys requested for the first page.
     var limit = KeyWalk.keysPerPage
 }
 
-/// KEYS: all pages of a SCAN in one reply.
+/// Accumulates the pages of a key scan into a single result, as KEYS needs.
 struct KeyCollection {
-    /// In bytes; past it the reply says to use SCAN.
+    /// Maximum size of the collected key names in bytes. A larger result fails with an error that
+    /// recommends SCAN.
     private static let most = 32 << 20
 
     let filter: KeyFilter
-    /// RANDOMKEY.
+    /// True for RANDOMKEY, which returns one of the collected keys.
     let needsOne: Bool
-    /// Whether all keys are collected. RANDOMKEY does so when there are few; among many, it starts
-    /// somewhere in the middle and takes any.
+    /// Whether all keys are collected. RANDOMKEY collects all keys of a small keyspace; in a large
+    /// one it starts at a random cursor and stops at the first page with a match.
     let isOfAll: Bool
     /// The scan has wrapped around to the beginning.
     private var hasTurned = false
@@ -37,7 +38,7 @@ struct KeyCollection {
         self.isOfAll = isOfAll
     }
 
-    /// Whether there is more to ask for behind this page.
+    /// Returns true if another page must be requested after `page`.
     mutating func goesOn(behind page: KeysPage) -> Bool {
         guard !isOfAll else { return page.cursor != 0 && !isFull }
         guard keys.isEmpty else { return false }
@@ -56,5 +57,5 @@ struct KeyCollection {
     }
 
     static let tooMany = Failure(
-        .tooLarge, "the names of these keys are longer than \(most) bytes; use SCAN")
+        .tooLarge, "matching key names exceed the limit of \(most) bytes; use SCAN")
 }

@@ -3,9 +3,9 @@ import GrepvineEngine
 import GrepvineGossip
 import GrepvineStorage
 
-/// What a node tells about itself as text: INFO, CLUSTER INFO, CLUSTER NODES.
+/// Builds the text replies of INFO, CLUSTER INFO and CLUSTER NODES.
 enum NodeReport {
-    /// The sections asked for, or all of them.
+    /// Returns the requested INFO sections, or the default sections if none is named.
     static func info(_ node: borrowing Node, _ log: CommandLog, sections: [String]) -> String {
         let all = [
             ("server", server(node)), ("clients", clients(node)), ("memory", memory(node)),
@@ -23,7 +23,7 @@ enum NodeReport {
         .joined(separator: "\r\n")
     }
 
-    /// As Redis writes it: monitoring tools look for the very letters.
+    /// Capitalises a section name exactly as Redis does, because monitoring tools match on it.
     private static func title(of section: String) -> String {
         section == "cpu" ? "CPU" : section.prefix(1).uppercased() + section.dropFirst()
     }
@@ -81,7 +81,8 @@ enum NodeReport {
         "\(Double(resident * 100 / max(1, allocated)) / 100)"
     }
 
-    /// Nothing is loaded or saved while clients are served, but monitoring tools ask for all this.
+    /// Constant values for the RDB and AOF fields, which do not apply here but which monitoring
+    /// tools expect.
     private static let persistence = lines([
         "loading": "0", "rdb_changes_since_last_save": "0", "rdb_bgsave_in_progress": "0",
         "rdb_last_save_time": "0", "rdb_last_bgsave_status": "ok", "rdb_last_bgsave_time_sec": "-1",
@@ -91,14 +92,15 @@ enum NodeReport {
         "aof_last_write_status": "ok",
     ])
 
-    /// No node is the copy of another one.
+    /// Constant values for the replication fields, because no node is a Redis-style replica of
+    /// another.
     private static let replication = lines([
         "role": "master", "connected_slaves": "0", "master_repl_offset": "0",
         "repl_backlog_active": "0", "repl_backlog_size": "0",
         "repl_backlog_first_byte_offset": "0", "repl_backlog_histlen": "0",
     ])
 
-    /// As Redis writes sizes for people: `1.50M`.
+    /// Formats a size like Redis's `*_human` fields, for example `1.50M`.
     private static func human(_ bytes: Int) -> String {
         var size = Double(bytes)
         var unit = 0
@@ -112,7 +114,8 @@ enum NodeReport {
         return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)\(["K", "M", "G", "T"][unit - 1])"
     }
 
-    /// What INFO counts since the node has started, or since CONFIG RESETSTAT.
+    /// Returns the counters of INFO's stats section since the node started. CONFIG RESETSTAT saves
+    /// them as a baseline.
     static func counts(_ node: borrowing Node) -> [String: UInt64] {
         let metrics = node.context.metrics
         let store = node.replica.store.statistics
@@ -161,7 +164,8 @@ enum NodeReport {
         ])
     }
 
-    /// `usec` is what clients waited for other owners.
+    /// Builds the commandstats section. `usec` is the time that clients waited for replicas, not
+    /// CPU time.
     private static func commands(_ log: CommandLog) -> String {
         var text = ""
         for (spec, usage) in zip(RESPCommandSpec.table, log.usage) where usage.calls > 0 {
@@ -205,7 +209,8 @@ enum NodeReport {
         ])
     }
 
-    /// Whether every slot has as many owners within reach as reads and writes need.
+    /// Builds the reply to CLUSTER INFO. The state is `ok` if every slot has enough reachable
+    /// replicas for reads and writes.
     static func clusterInfo(_ node: borrowing Node) -> String {
         let view = ClusterView(node)
         let masters = Set(view.ranges.compactMap(\.master)).count
@@ -221,7 +226,8 @@ enum NodeReport {
         ])
     }
 
-    /// One line for each member, with the slots that it is the master of.
+    /// Builds the reply to CLUSTER NODES: one line per member, with the slots that it is the master
+    /// of.
     static func clusterNodes(_ node: borrowing Node) -> String {
         guard let topology = node.context.topology else { return "" }
         let view = ClusterView(node)
@@ -241,7 +247,8 @@ enum NodeReport {
 }
 
 extension Node {
-    /// Whether enough owners can be reached for reads and writes that do not name a level.
+    /// Returns true if enough replicas of `partition` are reachable for the default read and write
+    /// consistency levels.
     func isServed(_ partition: Partition) -> Bool {
         let owners = context.topology?.owners(of: partition) ?? []
         let present = owners.count { context.isReachable($0) }

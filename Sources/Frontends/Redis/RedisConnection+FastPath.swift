@@ -3,10 +3,11 @@ import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
 
-/// GET, and SET with or without a lifetime: most of what a cache is asked. They bypass the table of
-/// commands and allocate nothing. Whatever is unusual about them, errors too, is left to the table.
+/// The fast path for GET, SETEX and SET with an optional TTL, which make up most cache traffic. It
+/// bypasses the command table and does not allocate. Other options and invalid arguments fall back
+/// to the general path.
 extension RedisConnection {
-    /// Names of commands and options as `packed` gives them.
+    /// Command and option names in the encoding of `packed(_:)`.
     static let get: UInt64 = 0x67_65_74
     static let set: UInt64 = 0x73_65_74
     static let setex: UInt64 = 0x73_65_74_65_78
@@ -18,13 +19,14 @@ extension RedisConnection {
     private static let setexNumber = RESPCommandSpec.number(of: "setex")
 
     private struct PlainSet {
-        /// The command's row in `RESPCommandSpec.table`.
+        /// The command's index in `RESPCommandSpec.table`.
         let number: Int
         let value: UnsafeRawBufferPointer
         var expiry: WallTime?
     }
 
-    /// False when the command is one for the table; then nothing has happened.
+    /// Executes a command on the fast path. Returns false, without side effects, if it needs the
+    /// general path.
     @inline(__always)
     func executePlain(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
         if parsed.name == Self.get, parsed.command.count == 2 {
@@ -54,12 +56,12 @@ extension RedisConnection {
         }
     }
 
-    /// When a lifetime ends; nil unless it is a positive number.
+    /// Converts a TTL argument to an expiry time. Returns nil unless the TTL is a positive integer.
     private func expiry(_ lifetime: UnsafeRawBufferPointer, _ form: ExpiryForm) -> WallTime? {
         form.time(lifetime, now: lastMoment.wall).flatMap { $0 > lastMoment.wall ? $0 : nil }
     }
 
-    /// Answers a GET if this node's word is enough.
+    /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
     private func get(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
         let key = decoder[parsed.command, 1]
         switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
@@ -73,7 +75,7 @@ extension RedisConnection {
         return true
     }
 
-    /// Asks the other owners of the key, too. False when it must go the long way.
+    /// Starts a GET that needs other replicas. Returns false if it must take the general path.
     private func begin(get parsed: Parsed, node: inout Node) -> Bool {
         let key = decoder[parsed.command, 1]
         guard queue.hasRoom, !node.redirects(parsed.partition),
@@ -86,7 +88,7 @@ extension RedisConnection {
         return true
     }
 
-    /// Answers a SET if this node is the only owner of the key.
+    /// Applies a SET and replies if this node is the key's only owner. Returns false otherwise.
     @inline(__always)
     private func set(
         _ write: PlainSet, _ parsed: Parsed, node: inout Node, output: inout IOBuffer
@@ -104,7 +106,7 @@ extension RedisConnection {
         return true
     }
 
-    /// Sends a SET to the other owners of the key. False when it must go the long way.
+    /// Starts a SET that needs other replicas. Returns false if it must take the general path.
     private func begin(_ write: PlainSet, _ parsed: Parsed, node: inout Node) -> Bool {
         guard queue.hasRoom, !node.redirects(parsed.partition),
             node.begin(

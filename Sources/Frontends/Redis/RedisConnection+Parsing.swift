@@ -4,15 +4,16 @@ package import GrepvineEngine
 package import GrepvineStorage
 package import GrepvineTransport
 
-/// Parsing a batch of commands, and fetching the memory that it will need.
+/// Parses commands in batches and prefetches the memory that they will access.
 extension RedisConnection {
-    /// More input than this is a pipeline, or a large value.
+    /// Input longer than this many bytes is a pipeline or a large value, and `prepare` skips it.
     private static let shortInput = 512
 
-    /// Parses a short input and says which keys it will touch, so that their memory can be fetched
-    /// together with that of other connections. `receive` must follow before anything else
-    /// happens to the input. False for longer input: a pipeline is a batch of its own, and what is
-    /// fetched for many of them would be gone from the caches again.
+    /// Parses a short input ahead of time and adds its key to `prefetches`, so that the caller can
+    /// prefetch for many connections at once. `receive` must be called before the input changes.
+    ///
+    /// Returns false if nothing was parsed, as for a long input. A pipeline is prefetched as its
+    /// own batch, because prefetching for many pipelines would overflow the CPU caches.
     package func prepare(
         _ input: borrowing IOBuffer, node: borrowing Node, output: borrowing IOBuffer,
         into prefetches: inout [RecordStore.Prefetch]
@@ -21,7 +22,7 @@ extension RedisConnection {
             asking == nil, !decoder.isPassing
         else { return false }
         prepared = gather(input.readable, node)
-        // Of a longer batch `gather` has begun to fetch everything by itself.
+        // For a batch of several commands, `parseBatch` has already issued the prefetches.
         if batch.count == 1, node.usesStoreAtOnce(readingAt: state.readLevel),
             let hash = hashes.first
         {
@@ -30,7 +31,8 @@ extension RedisConnection {
         return true
     }
 
-    /// What `prepare` made, unless it must be parsed again because nothing may be done now.
+    /// Returns the batch parsed by `prepare`. If back-pressure now applies, discards it so that it
+    /// is parsed again later.
     func takePrepared(_ output: borrowing IOBuffer) -> Gathered? {
         guard let ahead = prepared else { return nil }
         prepared = nil
@@ -40,19 +42,20 @@ extension RedisConnection {
         return nil
     }
 
+    /// The result of `parseBatch`: the number of bytes parsed and the reason for stopping.
     struct Gathered {
         var length = 0
-        /// Behind them somebody speaks HTTP.
+        /// True if the batch is followed by a line of an HTTP request.
         var isHTTP = false
-        /// Why the command after the batch was refused.
+        /// The size limit that the command after the batch exceeded, if any.
         var refusal: RESPRefusal?
         var error: RESPProtocolError?
-        /// There is no further whole command.
+        /// True if the input holds no further complete command.
         var isAll = false
     }
 
-    /// Parses up to a batch of commands and starts to fetch what they will touch. An inline
-    /// command makes a batch of its own, because parsing it changes its bytes for good.
+    /// Parses up to `batchSize` commands and prefetches their keys. An inline command forms its own
+    /// batch, because parsing modifies its bytes and cannot be repeated.
     func gather(
         _ bytes: UnsafeMutableRawBufferPointer, _ node: borrowing Node
     ) -> Gathered {
@@ -106,8 +109,9 @@ extension RedisConnection {
         return hashes
     }
 
-    /// A line of an HTTP request. Browsers send them wherever a web page tells them to, with
-    /// whatever the page likes behind them, so nothing more of such a client is looked at.
+    /// Returns true if an inline command looks like a line of an HTTP request. A web page can make
+    /// a browser send arbitrary data to this port (cross-protocol scripting), so such a connection
+    /// is closed.
     private func isHTTP(_ command: RESPCommand) -> Bool {
         let arguments = decoder.arguments(of: command)
         guard let name = arguments.first, let last = arguments.last else { return false }
@@ -131,7 +135,8 @@ extension RedisConnection {
         return Parsed(command: command, end: end, name: name, partition: partition, hash: hash)
     }
 
-    /// A name of up to eight letters as one word, in lower case; 0 for others.
+    /// Packs a name of up to eight letters, in lower case, into one integer. Returns 0 for longer
+    /// names.
     @inline(__always)
     static func packed(_ name: UnsafeRawBufferPointer) -> UInt64 {
         guard name.count <= 8 else { return 0 }

@@ -4,7 +4,8 @@ package import GrepvineTransport
 
 /// Receives responses and push messages, and writes replies in the order of their commands.
 extension RedisConnection {
-    /// A response from other owners; every reply that is complete and next in order leaves.
+    /// Handles the node's response to request `number`, then writes every reply that is complete
+    /// and next in order.
     package func deliver(
         _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
@@ -39,7 +40,8 @@ extension RedisConnection {
         flush(&output, node: &node)
     }
 
-    /// The answer to a GET or SET that went its ordinary way. Most leave at once.
+    /// Handles the result of a fast-path GET or SET. If the command is the oldest one, as it
+    /// usually is, the reply is written directly.
     package func deliver(
         _ reply: PlainReplies.Reply, of replies: borrowing PlainReplies, node: inout Node,
         output: inout IOBuffer
@@ -69,10 +71,10 @@ extension RedisConnection {
         flush(&output, node: &node)
     }
 
-    /// Bytes of messages that a client has not read; it is then cut off, as in Redis.
+    /// A subscriber is disconnected when its output buffer reaches this many bytes, as in Redis.
     private static let mostUnread = 32 << 20
 
-    /// Something was published. It leaves behind the replies that are owed.
+    /// Sends a Pub/Sub or invalidation message, after the replies to all earlier commands.
     package func deliver(_ message: PublishedMessage, output: inout IOBuffer) {
         guard output.count < Self.mostUnread else {
             isOver = true
@@ -101,13 +103,14 @@ extension RedisConnection {
         }
     }
 
-    /// A line of MONITOR. Who does not read fast enough misses some.
+    /// Sends a line of MONITOR output. The line is dropped if the client's output buffer is full.
     package func deliver(line: [UInt8], output: inout IOBuffer) {
         guard output.count < Self.pauseOutput else { return }
         respond(&output) { $0.append(line) }
     }
 
-    /// Replies to the oldest commands, as far as they are answered.
+    /// Writes the replies of completed commands in order, stopping at the first command that is
+    /// still waiting.
     func flush(_ output: inout IOBuffer, node: inout Node) {
         while let count = queue.oldest() {
             if queue[0].isSilent {
@@ -129,8 +132,8 @@ extension RedisConnection {
         queue.remove(count)
     }
 
-    /// The reply to the oldest command, which has so many parts. False when there is more to do
-    /// before.
+    /// Writes the reply to the oldest command, which has `count` parts. Returns false if the reply
+    /// was aborted.
     private func reply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
         if count == 1, tally.parts == 0 {
             append(queue[0], to: &output)
@@ -143,7 +146,8 @@ extension RedisConnection {
 
     var encoder: ReplyEncoder { ReplyEncoder(now: lastMoment, database: state.database) }
 
-    /// Writes the reply to a command of one part, and updates the state that depends on it.
+    /// Writes the reply to a single-part command and updates the connection state that depends on
+    /// it.
     private func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
         switch part.form {
         case .grep(let grep): grepBytes -= grep.size
@@ -153,8 +157,9 @@ extension RedisConnection {
         encoder.append(part, to: &output)
     }
 
-    /// Replies to the oldest parts, which belong to a command with several keys; when they are not
-    /// all of it, their values leave already. False when that can no longer end well.
+    /// Processes the oldest `count` parts of a multi-key command. MGET values are written even
+    /// before the command is complete. Returns false if a key failed after part of the reply was
+    /// written.
     private func take(
         _ count: Int, isAll: Bool, to output: inout IOBuffer, node: inout Node
     ) -> Bool {
@@ -198,10 +203,11 @@ extension RedisConnection {
         output.appendInteger(tally.existed)
     }
 
-    /// Half of a reply has left, so its end is the only way to say that there is no other half.
+    /// Closes the connection after a failure in a partly written reply. RESP has no other way to
+    /// signal the error.
     private func breakOff(_ failure: Failure, node: inout Node) {
         node.context.warn(
-            "reply-broken-off", ["address": .text(address), "reason": .text(failure.message)])
+            "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
         asking = nil
         isOver = true
         queue.removeAll()

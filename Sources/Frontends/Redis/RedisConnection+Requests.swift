@@ -6,8 +6,8 @@ import GrepvineTransport
 
 /// Sends the requests of a command to the node, and follow-up requests when a response is partial.
 extension RedisConnection {
-    /// Queues a reply and makes the requests that it needs, as many as there is room for. Answers
-    /// that come at once are among the effects like all others.
+    /// Reserves a command's reply and sends as many of its requests as back-pressure allows. Even
+    /// immediate responses are delivered later, as effects.
     func ask(
         _ asking: Asking, _ arguments: RESPArguments, node: inout Node, output: borrowing IOBuffer
     ) {
@@ -18,7 +18,8 @@ extension RedisConnection {
         }
     }
 
-    /// Goes on with the command at the head of the input. False as long as it must wait.
+    /// Sends the remaining requests of the pending command, if there is one. Returns false if the
+    /// connection cannot process further input yet.
     func proceed(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) -> Bool {
         guard var asking else { return true }
         self.asking = nil
@@ -38,8 +39,8 @@ extension RedisConnection {
         return !isOver
     }
 
-    /// A client that reads gets all that it asks for, however much that is; one that does not is
-    /// kept from asking for more (W6).
+    /// Sends requests until all are sent (true) or back-pressure applies (false). A reply may be of
+    /// any size, but a client that does not read its output cannot start more requests (W6).
     private func begin(
         _ asking: inout Asking, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
@@ -78,7 +79,8 @@ extension RedisConnection {
         return true
     }
 
-    /// One request of a command, and how many bytes it will hold until it is answered.
+    /// Builds request `index` of a command. Also returns the number of bytes that it is expected to
+    /// hold while in flight.
     private func request(
         _ question: Asking.Question, _ index: Int, _ arguments: RESPArguments,
         _ node: borrowing Node
@@ -117,7 +119,8 @@ extension RedisConnection {
     private func step(
         _ operation: Operation, on key: UnsafeRawBufferPointer, _ node: borrowing Node
     ) -> (Request, Int) {
-        // What waits behind others about its key holds nothing but itself, and is done with them.
+        // A command queued behind others on the same key is batched with them, so only its own size
+        // counts, not the value's.
         let isNext = node.isFree(key, for: id)
         return (
             .operate(Key(Array(key)), operation),
@@ -125,7 +128,8 @@ extension RedisConnection {
         )
     }
 
-    /// KEYS and DBSIZE take all pages, SCAN one.
+    /// Starts a key scan or count. SCAN fetches one page; the other commands collect pages as
+    /// needed.
     private func begin(_ walk: KeyWalk, _ request: RequestID, node: inout Node) {
         queue.append(walk.form, state.version)
         if case .anyKey = walk.form {
@@ -142,7 +146,8 @@ extension RedisConnection {
             node.replica)
     }
 
-    /// True when the page belongs to a KEYS that goes on.
+    /// Adds a page to the scan of request `number`. Returns true if the request continues;
+    /// otherwise `page` holds the final result.
     func collect(_ page: inout KeysPage, _ number: UInt64, node: inout Node) -> Bool {
         guard var collection = collections[number] else { return false }
         collection.add(page)
@@ -169,7 +174,8 @@ extension RedisConnection {
         return true
     }
 
-    /// A program needs the names of keys: then it begins anew.
+    /// Scans for the keys that match `pattern` on behalf of a transaction, which is rerun when the
+    /// scan completes.
     package func find(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
         let isOfAll = pattern == Array(Workspace.otherDatabases.utf8)
         collections[number] = KeyCollection(
@@ -180,13 +186,15 @@ extension RedisConnection {
             &node.context, node.replica)
     }
 
-    /// A script that turns out to touch more than its one key goes on as a program.
+    /// Resubmits request `number` if its response asks for it, as when a single-key script accesses
+    /// other keys and must run as a transaction. Returns false if the response is final.
     func goesOn(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
         guard var program = programs[number] else { return false }
         let request = RequestID(session: id, number: number)
         switch response {
         case .operated(.error(ScriptError.needsTransaction), _): break
-        // FLUSHDB goes on in steps, or has found that there is nothing but this database.
+        // FLUSHDB either needs another round of deletions, or has found that no other database has
+        // keys and can use FLUSHALL.
         case .operated(Workspace.isNotDone, _):
             program.names = [:]
             programs[number] = program
@@ -202,8 +210,8 @@ extension RedisConnection {
         return true
     }
 
-    /// A value has become so long a moment ago that some of its elements are in other records. The
-    /// node knows how to find them.
+    /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
+    /// happens just after a collection was split into chunks. Returns true if it retried.
     func readsPieces(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
         guard let (operation, key) = queue.waitingReading(number) else { return false }
         var value: StoredValue? = StoredValue(entry.value, entry.contentType, expiry: entry.expiry)
@@ -215,10 +223,11 @@ extension RedisConnection {
         return true
     }
 
-    /// What all replies of greps that one connection waits for may hold.
+    /// Maximum total size of one connection's buffered GREP replies, in bytes.
     private static let mostGrepBytes = 16 << 20
 
-    /// Part of the answer to a grep: the next part is asked for until there is a summary.
+    /// Buffers a batch of grep hits and requests the next one, until the summary arrives. Cancels
+    /// the search if the buffer is full.
     func collect(_ batch: GrepBatch, _ number: UInt64, node: inout Node, output: inout IOBuffer) {
         guard let grep = queue.waitingGrep(number) else { return }
         let (before, wasCut) = (grep.size, grep.isCut)

@@ -4,57 +4,59 @@ package import GrepvineEngine
 import GrepvineStorage
 package import GrepvineTransport
 
-/// The Redis face of one connection. Pure: bytes in, bytes out, and a node in between.
+/// The server side of one Redis client connection. It does no I/O: it parses an input buffer, calls
+/// the node and fills an output buffer.
 ///
-/// The connection parses, applies back-pressure and keeps replies in order. Apart from the fast
-/// path for GET and SET, commands are implemented in `Commands/` and see only a `ClientHandle`.
+/// The connection applies back-pressure and keeps replies in order. Apart from the fast path for
+/// GET and SET, commands are implemented in `Commands/` and see only a `ClientHandle`.
 ///
-/// Commands are taken in batches: while one is parsed, the memory that it will need is already on
-/// its way. A command that this node can answer alone is answered in place.
+/// Commands are parsed in batches, so that their keys can be prefetched before they execute. A
+/// command that needs no other node is replied to immediately.
 ///
-/// `@exclusivity(unchecked)` where a command would pay for the check: one thread runs a session,
-/// and nothing that it calls comes back to it.
+/// Hot properties are `@exclusivity(unchecked)`. This is safe because one thread runs the
+/// connection and nothing that it calls re-enters it.
 package final class RedisConnection {
     package let id: UInt64
     let address: String
     /// The local address of the connection.
     package var ownAddress = ""
     private let started: Instant
-    /// Shared by the Redis clients of a node.
+    /// Command statistics, shared by all Redis clients of the node.
     let log: CommandLog
-    /// The command that began last, in `RESPCommandSpec.table`.
+    /// Index in `RESPCommandSpec.table` of the most recent command, for CLIENT LIST.
     @exclusivity(unchecked) private var latest = 0
     @exclusivity(unchecked) var state = ClientState() { didSet { noteMode() } }
     @exclusivity(unchecked) var queue = ReplyQueue()
-    /// The command at the head of the input, when its keys are asked for piece by piece.
+    /// The command at the head of the input, if some of its requests have not been sent yet.
     @exclusivity(unchecked) var asking: Asking?
-    /// Which commands get no reply (CLIENT REPLY).
+    /// Selects the commands whose replies are suppressed (CLIENT REPLY).
     var silence = Silence.none {
         didSet {
             noteMode()
             queue.isSilent = queue.isSilent && !silence.isNone
         }
     }
-    /// GET and SET are not what they usually are.
+    /// True if the client's state rules out the fast path for GET and SET.
     @exclusivity(unchecked) private var isSpecial = false
-    /// The number of a command that none may follow until it is answered.
+    /// The number of a request that must complete before any later command starts.
     @exclusivity(unchecked) var standingAlone: UInt64?
-    /// Scripts and transactions under way, by the number of their reply.
+    /// Scripts and transactions in flight, by request number.
     @exclusivity(unchecked) var programs: [UInt64: Program] = [:]
-    /// What KEYS has found so far, by the number of its reply.
+    /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var collections: [UInt64: KeyCollection] = [:]
     @exclusivity(unchecked) var replay = Replay()
-    /// The partial result of the oldest command, when some of its keys are already answered.
+    /// The partial result of the oldest command, if only some of its keys have completed.
     @exclusivity(unchecked) var tally = Tally()
-    /// The node has no room for what comes next: it is to be tried again once it has.
+    /// True if the node had no capacity for the next request. The caller retries `receive` once it
+    /// has.
     @exclusivity(unchecked) package internal(set) var isStarved = false
-    /// For values of the next commands.
+    /// Tracks the cold values that must be loaded from disk before the next commands run.
     @exclusivity(unchecked) package var wait = ValueWait()
-    /// Held by greps whose replies wait.
+    /// Total size of the buffered GREP replies in bytes.
     @exclusivity(unchecked) var grepBytes = 0
-    /// When the latest bytes came: what relative answers count from.
+    /// When input was last processed. TTLs in replies are relative to this time.
     @exclusivity(unchecked) var lastMoment: Moment
-    /// When something was last heard from the client or from other owners.
+    /// When input or a response from the node was last processed.
     @exclusivity(unchecked) var lastAnswer: Moment
     @exclusivity(unchecked) package internal(set) var isOver = false
 
@@ -64,13 +66,14 @@ package final class RedisConnection {
     @exclusivity(unchecked) var hashes: [RecordStore.Prefetch] = []
     /// Parsed by `prepare`, for the next `receive` to execute.
     @exclusivity(unchecked) var prepared: Gathered?
-    /// Replies that wait behind others are made here.
+    /// Buffer for encoding a reply that must be queued behind earlier ones.
     private var scratch = IOBuffer()
 
-    /// A command, and where its first key lies.
+    /// A parsed command with the partition and hash of its first argument, which is usually the
+    /// key.
     struct Parsed {
         let command: RESPCommand
-        /// Where the command ends in what was gathered.
+        /// Offset in the input at which the command ends.
         let end: Int
         let name: UInt64
         var partition: Partition
@@ -78,10 +81,10 @@ package final class RedisConnection {
     }
 
     static let batchSize = 32
-    /// With so many bytes waiting to be sent nothing more is done: short commands can have
-    /// long answers.
+    /// Command execution pauses while the output buffer holds this many bytes, because a short
+    /// command can have a large reply.
     package static let pauseOutput = 1 << 20
-    /// The longest command and a little of the next.
+    /// Maximum size of the input buffer in bytes: the largest command plus 64 KiB.
     package static let longestInput = RESPLimits().command + 1 << 16
 
     package init(id: UInt64, address: String, limits: NodeLimits, log: CommandLog, now: Moment) {
@@ -90,7 +93,8 @@ package final class RedisConnection {
         self.log = log
         started = now.instant
         (lastMoment, lastAnswer) = (now, now)
-        // Keys are judged by the node, which says more.
+        // The decoder lets oversized keys through, because the node rejects them with a more
+        // specific error.
         decoder = RESPCommandDecoder(
             limits: RESPLimits(bulk: max(limits.value, Key.longest + 1)))
         batch.reserveCapacity(Self.batchSize)
@@ -102,22 +106,23 @@ package final class RedisConnection {
             && (asking?.standsAlone != true || queue.isEmpty)
     }
 
-    /// What stands alone is not answered yet.
+    /// True while a barrier command is waiting for its reply.
     private var isBarred: Bool { standingAlone != nil && !queue.isEmpty }
 
-    /// The client is blocked, waiting for something that others may do at any time.
+    /// True if the client is blocked in a command such as BLPOP.
     package var isPatient: Bool { standingAlone.flatMap { programs[$0]?.patience } != nil }
 
     package var isIdle: Bool { queue.isEmpty && asking == nil && !wait.isOn }
 
-    /// Part of what the client has asked for is done, and the rest must follow.
+    /// True if a multi-key command or a replayed transaction has started but is not fully
+    /// submitted.
     package var isHalfWay: Bool { asking != nil || replay.remaining > 0 }
 
-    /// Other nodes work for a client of whom nobody knows, once it has sent its last byte, whether
-    /// it is still there.
+    /// True while a GREP is running. The search occupies other nodes, and a client that has
+    /// half-closed its connection may no longer be waiting for it.
     package var waitsForGrep: Bool { queue.waitsForGrep }
 
-    /// Takes whole commands off the input until there are none, or too much is open.
+    /// Executes complete commands from `input` until none is left or back-pressure applies.
     package func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) {
         defer { node.endGathering() }
         (lastMoment, lastAnswer) = (node.now, node.now)
@@ -155,7 +160,8 @@ package final class RedisConnection {
                 continue
             }
             guard isWhole else {
-                // What was parsed and not executed is parsed again.
+                // Commands that were parsed but not executed stay in the input and are parsed
+                // again.
                 decoder.restart()
                 return input.consume(done)
             }
@@ -170,8 +176,9 @@ package final class RedisConnection {
         }
     }
 
-    /// A command of a transaction has begun. The next one waits for its answer, so that others see
-    /// what both do in this order, unless both are about one key, which keeps the order anyway.
+    /// Called after a replayed command of a transaction has started. Makes the next command wait
+    /// for its reply, so that other clients see their effects in order. Commands on the same key
+    /// are already ordered and do not wait.
     private func noteStep(_ place: Int) {
         replay.remaining -= 1
         guard replay.isInOrder, replay.remaining > 0, !queue.isEmpty, asking == nil,
@@ -181,8 +188,8 @@ package final class RedisConnection {
         standingAlone = queue.next &- 1
     }
 
-    /// Whether the batch must wait for the disk; then it is parsed again. That cannot be done with
-    /// an inline command.
+    /// Returns true if the batch must wait for cold values, in which case it is discarded and
+    /// parsed again later. An inline command never waits, because it cannot be parsed twice.
     private func waitsForValues(_ first: UInt8?, _ node: borrowing Node) -> Bool {
         guard first == UInt8(ascii: "*"), wait.isWorthALook(),
             wait.begin(node.replica.store.absentValues(of: hashes + furtherHashes(node)))
@@ -192,7 +199,8 @@ package final class RedisConnection {
         return true
     }
 
-    /// Lets the rest of a command go by that was refused. False while more of it must come.
+    /// Discards the remaining bytes of an oversized command. Returns false while more of them are
+    /// expected.
     private func passOver(_ input: inout IOBuffer, _ output: inout IOBuffer) -> Bool {
         guard decoder.isPassing else { return true }
         do throws(RESPProtocolError) {
@@ -210,7 +218,7 @@ package final class RedisConnection {
             switch refusal {
             case .argument(let count): ErrorReply.text(for: node.context.tooLarge(count))
             case .command(let limit):
-                "ERR command is longer than the limit of \(limit) bytes; nothing was done"
+                "ERR command exceeds the limit of \(limit) bytes; nothing was executed"
             }
         respond(&output) { $0.appendError(text) }
     }
@@ -220,7 +228,7 @@ package final class RedisConnection {
         isOver = true
     }
 
-    /// The two commands that matter most first, and everything else by the table.
+    /// Executes a command on the fast path if possible, otherwise through the command table.
     private func execute(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) {
         if !isSpecial, !log.isMonitored, executePlain(parsed, node: &node, output: &output) {
             return
@@ -228,7 +236,7 @@ package final class RedisConnection {
         executeByTable(parsed, node: &node, output: &output)
     }
 
-    /// A command begins.
+    /// Records the start of the command with table index `number`, for INFO and CLIENT LIST.
     func note(_ number: Int) {
         log.count(number)
         latest = number
@@ -246,7 +254,7 @@ package final class RedisConnection {
             queue.isSilent = true
             executeByTable(parsed, node: &node, replies: &replies)
             queue.isSilent = false
-            // CLIENT REPLY ON and RESET are answered.
+            // CLIENT REPLY ON and RESET end the suppression, so their own replies are sent.
             if silence.isNone { output.append(replies.bytes) }
             if case .nextCommand(isNew: false) = silence, asking == nil, replay.commands == nil {
                 silence = .none
@@ -305,7 +313,7 @@ package final class RedisConnection {
         if state.isTracking, spec.isWrite { deliver(.invalidation, output: &output) }
     }
 
-    /// Tells those who watch (MONITOR).
+    /// Sends a command to all clients in MONITOR mode.
     private func show(_ arguments: RESPArguments, to node: inout Node) {
         let (text, clients) = log.line(arguments, from: self, now: node.now.wall)
         for client in clients { node.context.effects.append(.line(text, to: client)) }
@@ -320,7 +328,7 @@ package final class RedisConnection {
             + words.joined(separator: " ")
     }
 
-    /// Writes a reply now, or queues it behind those that wait.
+    /// Writes a reply immediately, or queues it if earlier commands are still waiting.
     func respond(_ output: inout IOBuffer, _ write: (inout IOBuffer) -> Void) {
         if queue.isEmpty { return write(&output) }
         write(&scratch)
@@ -328,7 +336,7 @@ package final class RedisConnection {
         scratch.removeAll()
     }
 
-    /// The line of this connection in CLIENT LIST.
+    /// Returns this connection's line in CLIENT LIST.
     package func summary(_ subscriptions: Subscriptions, now: Instant) -> String {
         let age = max(0, (now - started).wholeMilliseconds / 1000)
         let idle = max(0, (now - lastMoment.instant).wholeMilliseconds / 1000)
@@ -336,7 +344,7 @@ package final class RedisConnection {
             subscriptions.names($0, of: id).count
         }
         let redirection = subscriptions.trackers[id].map { $0 == id ? "0" : "\($0)" } ?? "-1"
-        // Some libraries take the fields by their places.
+        // Keep Redis's field order, because some client libraries read the fields by position.
         return "id=\(id) addr=\(address) laddr=\(ownAddress) fd=-1 name=\(state.name)"
             + " age=\(age) idle=\(idle) flags=\(state.isListening ? "P" : "N")"
             + " db=\(state.database) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
@@ -349,6 +357,7 @@ package final class RedisConnection {
             + " lib-name=\(state.library.name) lib-ver=\(state.library.version)\n"
     }
 
-    /// Gives back the memory of commands with very many arguments. For idle times.
+    /// Releases the memory that the decoder allocated for commands with many arguments. Call this
+    /// when the connection is idle.
     package func shrink() { decoder.shrink() }
 }

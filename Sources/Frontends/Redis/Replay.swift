@@ -7,11 +7,11 @@ import GrepvineTransport
 struct Replay {
     /// Encoded commands that run before the rest of the input.
     var commands: [UInt8]?
-    /// How many of the next commands belong to a transaction.
+    /// Number of upcoming commands that belong to a transaction.
     var remaining = 0
-    /// Whether each of those commands waits for the reply to the previous one.
+    /// Whether each command of the transaction waits for the reply to the previous one.
     private(set) var isInOrder = false
-    /// How many of the next commands with keys already have the database prefix.
+    /// Number of upcoming commands with keys that already have the database prefix.
     private var prefixed = 0
 
     /// Schedules the `count` commands of a transaction, of which `prefixed` have the prefix

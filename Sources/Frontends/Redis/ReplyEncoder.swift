@@ -3,7 +3,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// Encodes the node's responses as RESP, in the form that the command asked for.
+/// Encodes the node's responses as RESP replies, in the format that each command requires.
 struct ReplyEncoder {
     /// The time that TTLs are relative to.
     let now: Moment
@@ -42,7 +42,7 @@ struct ReplyEncoder {
             if case .grep(let grep) = part.form {
                 GrepCommands.append(grep, part.version, to: &output)
             }
-        case .response, .end, nil: preconditionFailure("no reply: \(part)")
+        case .response, .end, nil: preconditionFailure("cannot encode a reply for \(part)")
         }
     }
 
@@ -134,14 +134,15 @@ struct ReplyEncoder {
     private func append(_ receipt: WriteReceipt, _ form: RESPForm, to output: inout IOBuffer) {
         switch form {
         case .ok: output.appendOK()
-        // What had no expiry was left as it is.
+        // A zero version means that the key had no TTL, so PERSIST wrote nothing.
         case .persisted:
             output.appendInteger(receipt.existed && receipt.version != .zero ? 1 : 0)
         default: output.appendInteger(receipt.existed ? 1 : 0)
         }
     }
 
-    /// For MGET, which finds nothing where there is a collection.
+    /// Writes one element of an MGET reply. A key that holds a collection yields null instead of an
+    /// error.
     func appendText(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
         let isText = entry?.contentType.isCollection != true
         append(isText ? entry : nil, version, to: &output)
@@ -205,7 +206,8 @@ struct ReplyEncoder {
 }
 
 extension Operation {
-    /// What a null stands for. Redis clients of version 2 hear whether it is a text or an array.
+    /// Selects which nulls in a command's reply RESP2 encodes as a null array instead of a null
+    /// bulk string.
     enum Missing { case texts, array, arrays, lastArray }
 
     var missing: Missing {

@@ -2,67 +2,69 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// Replies that must leave in the order of their commands although owners answer in any order.
-/// Empty nearly always: what can be answered at once goes straight to the output.
+/// Keeps a connection's replies in command order although responses arrive in any order. While the
+/// queue is empty, immediate replies bypass it.
 ///
-/// Each key of a command is answered by itself: the parts of all commands stand in one row, and a
-/// part's number is what its request is known by.
+/// A command has one part per request, usually one per key. Parts are numbered consecutively, and a
+/// part's number identifies its request.
 struct ReplyQueue {
+    /// The slot for the result of one request.
     struct Part {
         let form: RESPForm
-        /// Which the connection spoke when the command came: a HELLO behind it changes nothing.
+        /// The protocol version when the command was received. A later HELLO does not affect it.
         let version: RESPVersion
-        /// No part of the same command follows.
+        /// True for the last part of a command.
         var isLast: Bool
-        /// Bytes of the answer; what it is expected to have before it is there.
+        /// Size of the result in bytes, or an estimate until the result arrives.
         var size: Int
         var answer: Answer?
-        /// The command that it is the last part of.
+        /// Timing information for the command, set on its last part only.
         var command: AskedCommand?
-        /// The client wants no reply (CLIENT REPLY).
+        /// True if the reply is discarded (CLIENT REPLY).
         var isSilent = false
     }
 
-    // In one piece elsewhere, because every part has room for an answer and few ever hold one.
+    // The result of one part. It is boxed to keep `Part` small, because few parts ever store a
+    // result.
     indirect enum Answer {
         case response(Response)
-        /// For DBSIZE and SCAN.
+        /// The result of a key scan or count.
         case page(KeysPage)
-        /// For CLIENT LIST.
+        /// The text of CLIENT LIST or CLIENT INFO.
         case text(String)
-        /// The reply in its final form, for commands that were answered at once.
+        /// An already encoded reply, from a command that completed immediately.
         case bytes([UInt8])
-        /// Ends a command that was given up before all of its keys were asked for.
+        /// Terminates a command that failed before all of its requests were sent.
         case end
     }
 
-    /// With so many parts open nothing more is begun, nor with so many bytes under way.
+    /// No new request starts once the queue holds this many parts or bytes.
     private static let most = (parts: 1024, bytes: 8 << 20)
 
     private var parts: [Part] = []
     private var head = 0
     /// The number of the part at `head`.
     private var first: UInt64 = 0
-    /// Parts of the oldest command that are known to be answered.
+    /// Number of leading parts of the oldest command that are known to have a result.
     private var answered = 0
-    /// Commands whose last part is here.
+    /// Number of commands whose last part is in the queue.
     private var whole = 0
-    /// Bytes of all parts.
+    /// Total size of all parts in bytes.
     private var bytes = 0
-    /// What comes now gets no reply.
+    /// If true, the replies of newly appended parts are discarded (CLIENT REPLY).
     var isSilent = false
 
     var isEmpty: Bool { head == parts.count }
 
     var count: Int { parts.count - head }
 
-    /// An answer waits for nothing but its turn.
+    /// True if the oldest part has its result.
     var isReady: Bool { head < parts.count && parts[head].answer != nil }
 
-    /// Whether more may be begun beside what waits.
+    /// True if the queue is below its limits, so that another request may start.
     var hasRoom: Bool { count < Self.most.parts && bytes < Self.most.bytes }
 
-    /// The number that the next part gets.
+    /// The number that the next appended part will get.
     var next: UInt64 { first &+ UInt64(count) }
 
     mutating func append(
@@ -71,7 +73,7 @@ struct ReplyQueue {
         append(Part(form: form, version: version, isLast: isLast, size: size))
     }
 
-    /// Appends a command of one part, which waits for its answer.
+    /// Appends a single-part command that is waiting for its result.
     @inline(__always)
     mutating func append(
         _ form: RESPForm, _ version: RESPVersion, size: Int, of command: AskedCommand
@@ -84,13 +86,13 @@ struct ReplyQueue {
             Part(form: .get, version: .two, isLast: true, size: reply.count, answer: .bytes(reply)))
     }
 
-    /// What came last waits for an answer.
+    /// Attaches timing information to the newest part if it is still waiting for its result.
     mutating func note(_ command: AskedCommand) {
         let last = parts.count - 1
         if case .none = parts[last].answer { parts[last].command = command }
     }
 
-    /// No more keys of the latest command are asked for.
+    /// Terminates the newest command without sending its remaining requests.
     mutating func endCommand(_ form: RESPForm, _ version: RESPVersion) {
         append(Part(form: form, version: version, isLast: true, size: 0, answer: .end))
     }
@@ -103,7 +105,7 @@ struct ReplyQueue {
         parts.append(part)
     }
 
-    /// An answer has come. False for numbers that are over.
+    /// Stores the result of part `number`. Returns false if that part is not waiting for one.
     mutating func receive(_ answer: Answer, size: Int = 0, _ number: UInt64) -> Bool {
         guard let index = index(of: number) else { return false }
         parts[index].answer = answer
@@ -112,8 +114,8 @@ struct ReplyQueue {
         return true
     }
 
-    /// Ends a command of one part whose answer has just come, when it is the oldest one: the answer
-    /// need not wait here. Nil when it must.
+    /// Removes a single-part command if it is the oldest one, so that the caller can write its
+    /// reply directly. Returns nil if the result must go through the queue.
     @inline(__always)
     mutating func end(_ number: UInt64) -> (version: RESPVersion, command: AskedCommand?)? {
         guard number == first, !isEmpty, !isReady, !parts[head].isSilent else { return nil }
@@ -124,14 +126,15 @@ struct ReplyQueue {
         return (version, command)
     }
 
-    /// Where a part stands that has no answer yet.
+    /// Returns the index in `parts` of part `number`, or nil if that part is not waiting for a
+    /// result.
     private func index(of number: UInt64) -> Int? {
         let place = number &- first
         guard place < UInt64(count), parts[head + Int(place)].answer == nil else { return nil }
         return head + Int(place)
     }
 
-    /// The grep that a number belongs to, unless it is over.
+    /// Returns the reply buffer of part `number` if it is a running GREP.
     func waitingGrep(_ number: UInt64) -> GrepCollection? {
         guard let index = index(of: number), case .grep(let grep) = parts[index].form else {
             return nil
@@ -139,7 +142,8 @@ struct ReplyQueue {
         return grep
     }
 
-    /// What is to be done to the value that a number waits for.
+    /// Returns the read-only command and its key if part `number` is waiting for the value to
+    /// evaluate it on.
     func waitingReading(_ number: UInt64) -> (operation: Operation, key: Key)? {
         guard let index = index(of: number),
             case .reading(let operation, let key) = parts[index].form
@@ -147,15 +151,15 @@ struct ReplyQueue {
         return (operation, key)
     }
 
-    /// Some grep is not over.
+    /// True if any GREP in the queue is still running.
     var waitsForGrep: Bool {
         parts[head...].contains { part in
             if part.answer == nil, case .grep = part.form { true } else { false }
         }
     }
 
-    /// How many parts the oldest command has, once each has its answer: look at them and `remove`
-    /// them.
+    /// Returns the number of parts of the oldest command if all have results, otherwise nil. The
+    /// caller encodes them and then calls `remove(_:)`.
     mutating func oldest() -> Int? {
         while answered < count, parts[head + answered].answer != nil {
             answered += 1
@@ -164,19 +168,19 @@ struct ReplyQueue {
         return nil
     }
 
-    /// How many parts of a command lead the row, answered, whose last one is not here yet: it has
-    /// more of them than may wait at once.
+    /// Number of leading parts with results, if the oldest command's last part is not queued yet;
+    /// otherwise 0. This happens when a command has more keys than fit in the queue.
     var begunOnly: Int { whole == 0 ? answered : 0 }
 
-    /// The part at a place of the row, oldest first.
+    /// The part at the given offset from the oldest one.
     subscript(place: Int) -> Part { parts[head + place] }
 
-    /// The oldest parts were replied to.
+    /// Removes the oldest `count` parts.
     mutating func remove(_ count: Int) {
         for index in head..<head + count {
             bytes -= parts[index].size
             if parts[index].isLast { whole -= 1 }
-            // The place stays for a while, its value must not.
+            // Release the result now, because the slot is reclaimed only later.
             parts[index].answer = nil
         }
         advance(by: count)
@@ -192,40 +196,40 @@ struct ReplyQueue {
         }
     }
 
-    /// Whatever still comes is for nobody.
+    /// Removes all parts. Results that arrive for them later are ignored.
     mutating func removeAll() { remove(count) }
 }
 
-/// How the answers to a command become its reply.
+/// Specifies how the results of a command's requests are encoded as its RESP reply.
 enum RESPForm {
     case get
     case ok
-    /// How many of the keys had a live value.
+    /// The number of keys that existed.
     case existing
     case values
     case length
     case type
     case remaining(milliseconds: Bool)
     case expiryTime(milliseconds: Bool)
-    /// PERSIST: whether there was an expiry to take away.
+    /// PERSIST: 1 if a TTL was removed, otherwise 0.
     case persisted
-    /// What an operation that only reads makes of the value.
+    /// The result of evaluating a read-only command on the fetched value.
     indirect case reading(Operation, of: Key)
-    /// As an atomic operation says it.
+    /// A `CommandReply`, encoded as it is.
     case operation
-    /// EXEC, and whatever else answers an array or none.
+    /// Like `commandReply`, but null is encoded as a null array, as for EXEC and BLPOP.
     case transaction
-    /// WATCH: the version is remembered.
+    /// WATCH: replies OK and records the key's version.
     case watched
     case keyCount
-    /// CLIENT LIST.
+    /// The text of CLIENT LIST or CLIENT INFO.
     case clients
-    /// CLIENT KILL of an address.
+    /// `CLIENT KILL ip:port`: OK, or an error if no client matched.
     case killed
     indirect case keys(KeyFilter)
-    /// KEYS.
+    /// KEYS: an array of all matching key names.
     case allKeys
-    /// RANDOMKEY.
+    /// RANDOMKEY: one key name, or null.
     case anyKey
     indirect case grep(GrepCollection)
     case explanation

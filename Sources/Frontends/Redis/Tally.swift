@@ -1,17 +1,17 @@
 import GrepvineDistCore
 import GrepvineEngine
 
-/// What came of the keys of a command that names several.
+/// Accumulates the per-key results of a multi-key command such as DEL or MSET.
 struct Tally {
-    /// Keys that were answered.
+    /// Number of keys that have a result.
     private(set) var parts = 0
     private(set) var existed = 0
     private(set) var failures = 0
-    /// The first one.
+    /// The first failure, if any.
     private(set) var failure: Failure?
-    /// Some key was written, or may have been.
+    /// True if any key was written or may have been.
     private var mayHaveWritten = false
-    /// The other keys of the command were not asked for any more.
+    /// True if the requests for the remaining keys were never sent.
     private var isGivenUp = false
 
     mutating func add(_ answer: ReplyQueue.Answer?) {
@@ -33,7 +33,8 @@ struct Tally {
         }
     }
 
-    /// The cause of the first failure with the outcome of the whole command; nil if no key failed.
+    /// The error reply, which combines the cause of the first failure with the outcome of the
+    /// entire command. Nil if no key failed.
     var error: String? {
         guard let failure else { return nil }
         guard mayHaveWritten else { return ErrorReply.text(for: failure) }

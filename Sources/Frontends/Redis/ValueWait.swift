@@ -1,15 +1,15 @@
 package import GrepvineStorage
 
-/// Whether the next commands of a connection wait for values that are on the disk alone. Nothing of
-/// them is done before, so they keep their order.
+/// Tracks a connection's wait for cold values to be loaded from disk. None of the upcoming commands
+/// runs in the meantime, which preserves their order.
 package struct ValueWait {
     private enum State {
         case none
         case found([ColdValue])
-        /// Somebody reads them.
+        /// The runtime is reading the values from disk.
         case reading
-        /// The cold values were loaded. If they are gone again by the time they are used, the node
-        /// reads them itself.
+        /// The values were loaded. If one is spilled again before it is used, the node reads it
+        /// from disk itself.
         case over
     }
 
@@ -22,21 +22,22 @@ package struct ValueWait {
         }
     }
 
-    /// Whether to look for values to wait for. Not when they have just come.
+    /// Returns true if the upcoming commands should be checked for cold values. Returns false once
+    /// after a load, so that the commands make progress.
     mutating func isWorthALook() -> Bool {
         guard case .over = state else { return true }
         state = .none
         return false
     }
 
-    /// True when there is something to wait for.
+    /// Starts waiting for `values`. Returns false if there are none.
     mutating func begin(_ values: [ColdValue]) -> Bool {
         guard !values.isEmpty else { return false }
         state = .found(values)
         return true
     }
 
-    /// For whoever reads them.
+    /// Returns the values that the runtime must load, once per wait.
     package mutating func take() -> [ColdValue]? {
         guard case .found(let values) = state else { return nil }
         state = .reading

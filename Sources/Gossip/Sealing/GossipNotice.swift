@@ -1,14 +1,16 @@
 import GrepvineDistCore
 
-/// Tells a stranger why nobody listens to it, so that both sides log it. Anybody could have sent
-/// one: it changes nothing but counters and the log, and is never answered.
+/// A plaintext reply that explains why a gossip datagram was rejected, so that both nodes can log
+/// the reason. A notice is unauthenticated, so it affects only counters and the log, and is never
+/// replied to.
 package struct GossipNotice: Hashable, Sendable {
+    /// The reason for the rejection, as encoded on the wire.
     package enum Reason: UInt8, CaseIterable, Sendable {
-        /// The sender of the notice takes sealed datagrams only.
+        /// The sender of the notice accepts only encrypted datagrams.
         case wantsSealed = 1
-        /// The sender of the notice has no keys.
+        /// The sender of the notice has no gossip encryption keys.
         case hasNoKeys = 2
-        /// The sender of the notice does not hold the key that the datagram names.
+        /// The sender of the notice does not have the key that the datagram was encrypted with.
         case unknownKey = 3
         case otherCluster = 4
     }

@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
 extension Membership {
-    /// Takes a datagram that came sealed and was opened at the edge. `size` is what it had on the
-    /// wire: the measure of any answer to a stranger (S6).
+    /// Handles a datagram that the caller has already decrypted. `size` is its size on the wire,
+    /// which limits any reply to an unverified source (S6).
     package mutating func receive(
         _ datagram: GossipDatagram, size: Int, from source: Address, now: Instant,
         into effects: inout [GossipEffect]

@@ -1,22 +1,23 @@
 import GrepvineDistCore
 
-/// Which nonces of one life of one sender have been heard: the newest, and a bit for each of those
-/// shortly before it.
+/// A sliding anti-replay window for one boot of one sender: the highest nonce received, and a
+/// bitmap of the nonces just below it.
 package struct ReplayWindow: Hashable, Sendable {
-    /// How far datagrams of one sender may overtake one another.
+    /// The window size in nonces, which is how far a sender's datagrams may be reordered.
     package static let size = 1024
 
+    /// The result of checking a nonce against the window.
     package enum Verdict: Hashable, Sendable {
         case fresh
-        /// Heard before, or too old to know.
+        /// The nonce was received before, or is too old for the window.
         case replayed
-        /// The datagram is from an earlier life of its sender than one already heard.
+        /// The datagram has a lower boot epoch than one already received from its sender.
         case earlierLife
     }
 
     private var bootEpoch: UInt64
     private var newest: GossipNonce
-    /// Bit n mod `size`: nonce n was heard, for the `size` newest.
+    /// Bit n mod `size` is set if nonce n was received, for the latest `size` nonces.
     private var heard: [UInt64]
 
     package init(bootEpoch: UInt64, first nonce: GossipNonce) {
@@ -72,17 +73,19 @@ package struct ReplayWindow: Hashable, Sendable {
     }
 }
 
-/// The windows of all senders that proved to hold a key. Past its bound the sender that was silent
-/// for longest is forgotten.
+/// Replay protection for encrypted gossip: one `ReplayWindow` per authenticated sender. At
+/// capacity, the least recently active sender is evicted.
 package struct ReplayGuard: Sendable {
+    /// One sender's window and its LRU position.
     private struct Entry: Sendable {
         var window: ReplayWindow
-        /// Rises with every datagram: the lowest was silent for longest.
+        /// The sequence number of the sender's last accepted datagram; the lowest is evicted first.
         var stamp: UInt64
     }
 
     private let capacity: Int
-    /// Looked up by key; what is forgotten follows from stamps, which differ.
+    /// Windows by sender. Eviction is deterministic despite dictionary order, because `lastUsed`
+    /// values are unique.
     private var entries: [NodeID: Entry] = [:]
     private var stamps: UInt64 = 0
 
@@ -98,7 +101,8 @@ package struct ReplayGuard: Sendable {
             entries[sender.id] = Entry(window: window, stamp: stamps)
             return .fresh
         }
-        // Nothing else holds the window while it changes, so it is not copied.
+        // Remove the entry first, so that the window is uniquely referenced and mutated without a
+        // copy.
         entries[sender.id] = nil
         let verdict = entry.window.admit(bootEpoch: sender.bootEpoch, nonce)
         if verdict == .fresh { entry.stamp = stamps }

@@ -1,11 +1,11 @@
 package import GrepvineDistCore
 
-/// The number under which a datagram is sealed: 96 bits that begin at a random place in each life
-/// of a node and count up by one for each datagram, so that no two under one key are ever equal.
+/// The 96-bit AES-GCM nonce of an encrypted datagram. A node starts at a random value on each boot
+/// and increments it per datagram, so that no nonce is reused under one key.
 package struct GossipNonce: Hashable, Comparable, Sendable {
     package let rawValue: UInt128
 
-    /// The upper 32 bits are ignored.
+    /// Creates a nonce from the low 96 bits of `number`.
     package init(_ number: UInt128) { rawValue = number & (1 << 96 - 1) }
 
     package init(high: UInt32, low: UInt64) { self.init(UInt128(high) << 64 | UInt128(low)) }
@@ -17,7 +17,7 @@ package struct GossipNonce: Hashable, Comparable, Sendable {
         left.rawValue < right.rawValue
     }
 
-    /// Twelve bytes, the least significant first.
+    /// The nonce as 12 little-endian bytes.
     package var bytes: [UInt8] {
         var writer = ByteWriter(capacity: 12)
         writer.write(low)
@@ -26,8 +26,8 @@ package struct GossipNonce: Hashable, Comparable, Sendable {
     }
 }
 
-/// Where the parts of a sealed datagram lie. Everything before the body is in clear and
-/// authenticated with it.
+/// The parsed header and field offsets of an encrypted datagram. Everything before the body is
+/// plaintext and is authenticated together with the body.
 package struct SealedLayout: Hashable, Sendable {
     package static let keySize = 4
     package static let nonceSize = 12
@@ -37,14 +37,15 @@ package struct SealedLayout: Hashable, Sendable {
     package let cluster: String
     package let key: KeyID
     package let nonce: GossipNonce
-    /// Offset of the key's name; the nonce follows it, then the body.
+    /// The offset of the key id, which is followed by the nonce and then the body.
     package let keyStart: Int
     package let bodySize: Int
 
     package var nonceStart: Int { keyStart + Self.keySize }
     package var bodyStart: Int { nonceStart + Self.nonceSize }
 
-    /// Nil for what is no sealed datagram. Total, and reserves nothing but the cluster's name.
+    /// Parses the header; nil if the bytes are not an encrypted datagram. Safe for arbitrary input,
+    /// and allocates only the cluster name.
     package init?(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         guard reader.readUInt32() == GossipEnvelope.magic,

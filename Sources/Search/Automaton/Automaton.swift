@@ -1,26 +1,30 @@
-/// A pattern as positions and the steps between them (Glushkov): to be at a position is to wait for
-/// one scalar of its set. No step is empty, so every matcher below is one step per scalar.
+/// The Glushkov (position) automaton of a pattern. Each state, called a position, consumes one
+/// Unicode scalar from its set. There are no epsilon transitions, so every matcher takes one step
+/// per scalar.
 ///
-/// When the pattern asks about words, each position is split into one for word characters and one
-/// for others. Then both sides of every step are known while compiling, and what remains of an
-/// assertion is which positions exist at all, and which sides may follow a match.
+/// If the pattern has word assertions such as `\b`, each position is split into one for word
+/// characters and one for all others. The character kinds on both sides of each transition are then
+/// known at compile time, so an assertion only determines which transitions exist and which kinds
+/// may follow a match.
 struct Automaton: Sendable {
+    /// A transition to a position or to the accepting state.
     struct Step: Hashable, Sendable {
-        /// `accept`, or the position that waits for the next scalar.
+        /// The position that consumes the next scalar, or `accept`.
         var target: Int32
-        /// For `accept`: what may follow the match.
+        /// For a transition to `accept`, the character kinds that may follow the match.
         var sides: Sides
 
         static let accept: Int32 = -1
     }
 
     private(set) var sets: [ScalarSet] = []
-    /// The index in `sets` of what each position waits for.
+    /// For each position, the index in `sets` of the scalars that it consumes.
     private(set) var setOfPosition: [Int] = []
-    /// Steps in order of preference from each position that got its scalar, and where they begin.
+    /// The outgoing transitions of all positions, each position's in priority order.
+    /// `transitionOffsets` holds the index at which each position's transitions start.
     private(set) var steps: [Step] = []
     private(set) var firstStep: [Int] = [0]
-    /// Steps into the pattern, by what is before them.
+    /// The transitions that start a match, indexed by the `CharacterKind` before the match.
     private(set) var entries: [[Step]] = []
     let looksAtWords: Bool
 
@@ -30,7 +34,7 @@ struct Automaton: Sendable {
         steps[firstStep[position]..<firstStep[position + 1]]
     }
 
-    /// The start of a line is a match without a condition.
+    /// Whether the pattern matches unconditionally at the start of every line.
     var matchesEveryLine: Bool {
         entries[Side.edge.rawValue].contains { $0.target == Step.accept && $0.sides == .all }
     }
@@ -54,7 +58,7 @@ struct Automaton: Sendable {
         }
         for position in 0..<positions {
             guard case .scalars(_, let next) = graph.nodes[halves.nodeOfPosition[position]] else {
-                preconditionFailure("position \(position) waits for no scalar")
+                preconditionFailure("position \(position) does not consume a scalar")
             }
             let side = halves.sideOfPosition[position]
             for step in closure.steps(from: next, in: graph) {
@@ -63,13 +67,14 @@ struct Automaton: Sendable {
             firstStep.append(steps.count)
             guard steps.count <= PatternLimit.edges, closure.work <= 4 * PatternLimit.edges else {
                 throw PatternError(
-                    "pattern is too large: too many ways to skip its optional parts", at: 0)
+                    "pattern is too large: its optional parts need too many automaton transitions", at: 0)
             }
         }
     }
 }
 
-/// The positions of a graph: each of its scalar nodes once, or once per kind of scalar.
+/// Assigns positions to the scalar nodes of a Thompson NFA: one per node, or one each for word and
+/// non-word characters.
 private struct Halves {
     var sets: [ScalarSet] = []
     var setOfPosition: [Int] = []
@@ -85,7 +90,8 @@ private struct Halves {
                 guard splits else { return set }
                 return set.intersection(side == .word ? UnicodeSets.word : UnicodeSets.notWord)
             }
-            // Later nodes come earlier in the pattern, so neighbours get neighbouring positions.
+            // Nodes are stored in reverse pattern order. Iterating backwards gives adjacent pattern
+            // elements adjacent positions.
             for node in graph.nodes.indices.reversed() {
                 guard case .scalars(let set, _) = graph.nodes[node], !halves[set].isEmpty else {
                     continue
@@ -99,7 +105,8 @@ private struct Halves {
         }
     }
 
-    /// One step of the graph after a known side: none when its conditions cannot hold.
+    /// Converts a target of an epsilon closure to transitions, given the kind of the preceding
+    /// character. Returns none if the target's assertions cannot hold.
     func resolve(_ step: GraphClosure.Step, after before: Side) -> [Automaton.Step] {
         if step.node == 0 {
             let sides = Sides(after: before, where: step.looks)

@@ -1,26 +1,29 @@
-/// Sets of scalars as one automaton over the bytes of their UTF-8, with equal parts shared.
+/// A byte-level automaton that recognises the UTF-8 encodings of several scalar sets, with
+/// identical states shared.
 ///
-/// A row says where each byte leads: `dead`, `done` (the scalar is complete and a member) or
-/// another row. Only the special sets for what may follow a match ever take a line feed.
+/// Each state is a row of the transition table that maps a byte to `dead`, to `accept` (the scalar
+/// is complete and in the set) or to another row. Only the look-ahead rows, which test the
+/// character after a match, consume a line feed.
 struct ByteGraph: Sendable {
     static let dead: UInt16 = 0
     static let done: UInt16 = 1
 
-    /// Bytes of one class are alike to every row.
+    /// The equivalence class of each byte. No row distinguishes two bytes of the same class.
     private(set) var classes: [UInt8] = []
     private(set) var classCount = 0
-    /// `classCount` targets per row.
+    /// The transition table, with `classCount` targets per row.
     private(set) var rows: [UInt16] = []
-    /// The row of each set in the order given.
+    /// The start row of each scalar set, in the order passed to the initialiser.
     private(set) var roots: [UInt16] = []
-    /// What follows a match: done by a word character, by another scalar, by a line feed, by
-    /// broken bytes, by any byte.
+    /// Start rows for look-ahead after a match. `word`, `nonWord`, `lineEnd` and `invalid` accept a
+    /// word character, any other scalar, a line feed and invalid UTF-8, respectively.
     private(set) var word: UInt16 = 0
     private(set) var other: UInt16 = 0
     private(set) var lineEnd: UInt16 = 0
     private(set) var broken: UInt16 = 0
-    /// Rows for broken bytes after an incomplete scalar, keyed by the row that its first bytes lead
-    /// `broken` to: done only when the scalar turns out to be broken as well.
+    /// Rows that detect invalid UTF-8 after an incomplete scalar, keyed by the row that `invalid`
+    /// reaches on that scalar's first bytes. They accept only if the incomplete scalar also turns
+    /// out to be invalid.
     private(set) var brokenInside: [UInt16: UInt16] = [:]
 
     init(_ sets: [ScalarSet], withWords: Bool) throws(PatternError) {
@@ -39,7 +42,8 @@ struct ByteGraph: Sendable {
         rows[Int(row) * classCount + byteClass]
     }
 
-    /// Joins neighbouring bytes that no row tells apart; the line feed stays alone.
+    /// Computes the byte classes by merging adjacent bytes that no row distinguishes, and builds
+    /// the transition table. The line feed gets its own class.
     private mutating func compress(_ wide: [ByteGraphBuilder.Row]) {
         var isBoundary = Array(repeating: false, count: 257)
         isBoundary[10] = true
@@ -64,9 +68,11 @@ struct ByteGraph: Sendable {
     }
 }
 
-/// Makes rows. Equal rows are one, so the tails of large sets are shared.
+/// Builds the rows of a `UTF8Automaton`. Identical rows are stored once, so large sets share their
+/// suffixes.
 private struct ByteGraphBuilder {
-    /// Targets of neighbouring bytes from `first` on; every other byte is dead.
+    /// The transitions of one state for consecutive bytes starting at `first`. All other bytes lead
+    /// to `dead`.
     struct Row: Hashable {
         var first: Int
         var targets: [UInt16]
@@ -78,20 +84,21 @@ private struct ByteGraphBuilder {
             return targets.indices.contains(index) ? targets[index] : ByteGraph.dead
         }
 
-        /// All targets at once: one by one is half of the time that a large set takes.
+        /// Hashes all targets in one call. Hashing them one by one takes half of the compile time
+        /// of a large set.
         func hash(into hasher: inout Hasher) {
             unsafe targets.withUnsafeBytes { bytes in unsafe hasher.combine(bytes: bytes) }
         }
 
-        /// One target per continuation byte.
+        /// Returns a row with one target per UTF-8 continuation byte.
         static func continuation(_ targets: [UInt16]) -> Row { Row(first: 0x80, targets: targets) }
     }
 
     private(set) var rows: [Row] = [.dead, .dead]
     private var known: [Row: UInt16] = [:]
-    /// Rows that were put together, equal ones too.
+    /// The number of rows built, including duplicates.
     private var made = 0
-    /// Rows that take any one, two or three continuation bytes.
+    /// Element n is the row that accepts any n continuation bytes, for n from 1 to 3.
     private var anyTail: [UInt16] = [ByteGraph.done]
 
     init() {
@@ -114,13 +121,13 @@ private struct ByteGraphBuilder {
             row[byte] = tail(of: set, UInt32(byte & 7) << 18, 3, 0x1_0000)
         }
         guard made <= PatternLimit.nodes else {
-            throw PatternError("pattern is too large: its classes are too many", at: 0)
+            throw PatternError("pattern is too large: too many or too large character classes", at: 0)
         }
         return intern(Row(first: 0, targets: row))
     }
 
-    /// The row for `length` continuation bytes of scalars from `base`; below `least` the encoding
-    /// would be overlong.
+    /// Returns the row for the last `length` continuation bytes of the scalars starting at `base`.
+    /// Scalars below `minScalar` would be overlong encodings and are excluded.
     private mutating func tail(
         of set: ScalarSet, _ base: UInt32, _ length: Int, _ least: UInt32
     ) -> UInt16 {
@@ -147,8 +154,8 @@ private struct ByteGraphBuilder {
 
     mutating func lineEnd() -> UInt16 { intern(Row(first: 10, targets: [ByteGraph.done])) }
 
-    /// Done by the byte that proves that no valid scalar begins here; and the same inside of what
-    /// may be one.
+    /// Builds the row that accepts as soon as a byte proves that no valid scalar starts here, and
+    /// the rows that do the same after an incomplete scalar.
     mutating func broken() -> (UInt16, inside: [UInt16: UInt16]) {
         let one = incomplete(0x80...0xbf, then: ByteGraph.dead)
         let two = incomplete(0x80...0xbf, then: one)
@@ -165,7 +172,7 @@ private struct ByteGraphBuilder {
         var inside: [UInt16: UInt16] = [:]
         for begun in Set(row).subtracting([ByteGraph.dead, ByteGraph.done]) {
             for state in [begun, one, two] where inside[state] == nil {
-                // What ends the scalar before its time may begin the next one.
+                // A byte that cuts a scalar short may start the next scalar.
                 let targets = zip(rows[Int(state)].targets, row).map {
                     $0 == ByteGraph.done ? $1 : $0
                 }

@@ -1,10 +1,11 @@
-/// A pattern as a graph of choices in order of preference, with repetitions written out.
-/// Built from its end backwards, so every node knows what comes next.
+/// The Thompson NFA of a pattern, with alternatives in priority order and counted repetitions
+/// expanded. It is built backwards from the accepting state, so each node's successor exists when
+/// the node is created.
 struct PatternGraph {
     enum Node {
-        /// One scalar of the set with this index.
+        /// Consumes one scalar from `sets[set]`.
         case scalars(set: Int, next: Int)
-        /// The first choice is preferred.
+        /// Epsilon transitions to several nodes, the highest priority first.
         case choice([Int])
         case look(Looks, next: Int)
         case accept
@@ -19,13 +20,13 @@ struct PatternGraph {
 
     init(_ syntax: Syntax) throws(PatternError) { start = try add(syntax, before: 0) }
 
-    /// Adds what matches `syntax` and goes on at `next`, and returns where it begins.
+    /// Compiles `syntax` into nodes that continue at `next`, and returns the entry node.
     private mutating func add(_ syntax: Syntax, before next: Int) throws(PatternError) -> Int {
         steps += 1
         guard positions <= PatternLimit.positions, steps <= 8 * PatternLimit.positions else {
             throw PatternError(
-                "pattern is too large: above \(PatternLimit.positions) characters with its "
-                    + "repetitions written out", at: 0)
+                "pattern is too large: it exceeds the limit of \(PatternLimit.positions)"
+                    + " characters after expanding repetitions", at: 0)
         }
         switch syntax {
         case .empty: return next
@@ -65,8 +66,8 @@ struct PatternGraph {
                 entry = body
                 copies -= 1
             } else {
-                // A body that may be empty is taken once and then repeated, so that an empty
-                // round does not end the loop before its other choices were tried.
+                // Compile `x*` as `(x+)?` if `x` can match the empty string, so that an empty
+                // iteration does not end the loop before the other alternatives are tried.
                 entry =
                     item.isNullable ? append(.choice(isLazy ? [next, body] : [body, next])) : loop
             }
@@ -88,10 +89,12 @@ struct PatternGraph {
     }
 }
 
-/// The steps that lead from one node to the next scalars, in order of preference.
+/// Computes epsilon closures in a Thompson NFA: the scalar and accepting nodes reachable from a
+/// node without consuming input, in priority order.
 struct GraphClosure {
+    /// A reachable node and the assertions that must hold on the path to it.
     struct Step {
-        /// A node that takes a scalar, or `accept`.
+        /// A node that consumes a scalar, or the accepting node.
         var node: Int
         var looks: Looks
     }
@@ -112,7 +115,7 @@ struct GraphClosure {
             case .scalars: steps.append(step)
             case .accept:
                 steps.append(step)
-                // Nothing that is preferred less can win over a match without a condition.
+                // No lower-priority path can win over an unconditional match.
                 if step.looks.isEmpty { stack.removeAll() }
             case .look(let looks, let next):
                 stack.append(Step(node: next, looks: step.looks.union(looks)))
@@ -127,7 +130,8 @@ struct GraphClosure {
         return steps
     }
 
-    /// False when the node was reached before under the same conditions, or under none.
+    /// Marks a target as visited. Returns false if its node was already reached with the same
+    /// assertions or with none.
     private mutating func visit(_ step: Step) -> Bool {
         let bit = UInt64(1) << UInt64(step.looks.rawValue)
         if seen[step.node] == 0 { touched.append(step.node) }

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// Decides from what is known about a document whether its content is searched: prefix and globs
-/// of its key, its content type, when it was written.
+/// Selects the documents to search by their metadata: key prefix, key globs, content type and write
+/// time.
 package struct DocumentSelector: Sendable {
     private let prefix: [UInt8]
     private let globs: KeyGlobs
@@ -15,11 +15,13 @@ package struct DocumentSelector: Sendable {
         notBefore = query.filter.notBefore
     }
 
-    /// Cheapest first: the globs are asked last.
+    /// Returns whether a document passes all filters. The globs are the most expensive and are
+    /// tested last.
     package func admits(
         key: UnsafeRawBufferPointer, contentType type: ContentType, written: WallTime
     ) -> Bool {
-        // Long hashes and sets have nothing but the names of pieces in their records.
+        // Skip internal records. The record of a chunked hash or set contains only the names of its
+        // chunks.
         if type == .commit || type == .pieceByName || type.isLongTable { return false }
         if let contentType, contentType != type { return false }
         if let notBefore, written < notBefore { return false }

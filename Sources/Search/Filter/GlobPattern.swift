@@ -1,27 +1,28 @@
-/// One glob of ripgrep's `-g` over a path whose parts are divided by `/`, which is what keys look
-/// like: without a slash it matches a name at any depth, with one it matches from the start.
+/// A glob with the syntax of ripgrep's `-g`, matched against a key as a path separated by `/`. A
+/// glob without a slash matches a name at any depth; a glob with a slash is anchored at the start.
 ///
-/// `*` and `?` do not match a slash, `**` between slashes matches any number of parts, `[a-z]` and
-/// `[!a-z]` one scalar, `{a,b}` either. One step per scalar and token: linear, whatever the glob.
+/// `*` and `?` do not match a slash, `**` between slashes matches any number of path components,
+/// `[a-z]` and `[!a-z]` match one scalar, and `{a,b}` matches either alternative. Matching takes
+/// one step per scalar and token, so it is linear in the path for any glob.
 package struct GlobPattern: Sendable {
     private enum Token: Hashable, Sendable {
         case scalar(UInt32)
-        /// Any scalar but a slash.
+        /// `?`: any scalar except a slash.
         case one
-        /// Any number of scalars but slashes.
+        /// `*`: any number of scalars except slashes.
         case name
-        /// Nothing, or anything that ends with a slash.
+        /// `**/`: the empty string, or any text that ends with a slash.
         case folders
-        /// Anything at all.
+        /// A trailing `**`: any text.
         case all
         case set(ScalarSet)
     }
 
-    /// A key that matches is kept out.
+    /// Whether the glob starts with `!`, so that matching keys are excluded.
     package let isExcluding: Bool
-    /// The glob ended with a slash: only folders match.
+    /// Whether the glob ends with a slash, so that it matches only directories.
     private let onlyFolders: Bool
-    /// Each way to read its alternatives.
+    /// One token list for each brace expansion of the glob.
     private let branches: [[Token]]
 
     private static let mostBranches = 64
@@ -43,7 +44,8 @@ package struct GlobPattern: Sendable {
         self.branches = branches
     }
 
-    /// `path` as decoded scalars, for a folder without its slash.
+    /// Returns whether the glob matches `path`, given as Unicode scalars. A directory's path has no
+    /// trailing slash.
     func matches(_ path: ArraySlice<UInt32>, isFolder: Bool) -> Bool {
         guard isFolder || !onlyFolders else { return false }
         return branches.contains { Self.matches(path, $0) }
@@ -78,7 +80,8 @@ package struct GlobPattern: Sendable {
         }
     }
 
-    /// Waits at a token, and behind it when it may match nothing.
+    /// Activates the state at a token, and the following state if the token can match the empty
+    /// string.
     private static func enter(_ index: Int, _ tokens: [Token], _ states: inout [Bool]) {
         states[index] = true
         guard index < tokens.count else { return }
@@ -90,7 +93,7 @@ package struct GlobPattern: Sendable {
 }
 
 extension GlobPattern {
-    /// Every choice of `{a,b}` written out, inner braces too.
+    /// Expands all `{a,b}` alternatives, including nested ones.
     private static func alternatives(
         of text: [Unicode.Scalar]
     ) throws(PatternError) -> [[Unicode.Scalar]] {
@@ -115,7 +118,7 @@ extension GlobPattern {
         return whole
     }
 
-    /// The first brace with the commas of its own level.
+    /// Finds the first pair of braces and the commas directly inside it.
     private static func brace(
         in text: [Unicode.Scalar]
     ) throws(PatternError) -> (open: Int, commas: [Int], close: Int)? {
@@ -131,7 +134,7 @@ extension GlobPattern {
                 depth += 1
             case ",": if depth == 1 { commas.append(index) }
             case "}":
-                guard depth > 0 else { throw PatternError("glob has a stray }", at: index) }
+                guard depth > 0 else { throw PatternError("glob has an unmatched }", at: index) }
                 depth -= 1
                 if depth == 0, let open { return (open, commas, index) }
             default: break
@@ -163,8 +166,8 @@ extension GlobPattern {
         return tokens
     }
 
-    /// One star, or two where they stand for whole parts of the path. Leaves `index` at the last
-    /// scalar that it took.
+    /// Parses `*`, or `**` if it forms an entire path component. Leaves `index` at the last scalar
+    /// consumed.
     private static func stars(_ text: [Unicode.Scalar], _ index: inout Int) -> Token {
         let start = index
         while index + 1 < text.count, text[index + 1] == "*" { index += 1 }
@@ -189,7 +192,7 @@ extension GlobPattern {
             let low = text[index].value
             if index + 2 < text.count, text[index + 1] == "-", text[index + 2] != "]" {
                 guard low <= text[index + 2].value else {
-                    throw PatternError("glob has a range that is not ascending", at: index)
+                    throw PatternError("glob has an invalid range: the start is greater than the end", at: index)
                 }
                 ranges += ScalarSet.withoutSurrogates(low...text[index + 2].value)
                 index += 3

@@ -1,11 +1,11 @@
 import GrepvineDistCore
 
-/// Questions to one JSON document, joined by `&&`: the answer must be yes to all of them. Each is
-/// asked by itself, so two about elements of an array may be true of different elements.
+/// A conjunction (`&&`) of JSON path predicates on one document. Each predicate is evaluated
+/// independently, so two predicates on an array may be satisfied by different elements.
 package struct JSONFilter: Hashable, Sendable {
     private let paths: [JSONPath]
 
-    /// Each reads the document once.
+    /// The maximum number of predicates. Each one takes a pass over the document.
     package static let mostPaths = 16
 
     package init(_ text: String) throws(PatternError) {
@@ -13,13 +13,14 @@ package struct JSONFilter: Hashable, Sendable {
         paths = try parser.parseAll()
     }
 
-    /// False for what is not one JSON text as well.
+    /// Returns whether all predicates hold. Returns false if the document is not a single valid
+    /// JSON text.
     package func matches(_ document: RawSpan) -> Bool {
         paths.allSatisfy { $0.matches(document) }
     }
 
-    /// What asks for both. Each is read by itself first: a quote that one leaves open must not end
-    /// in the other.
+    /// Joins two filters with `&&`. Each is parsed separately first, so that an unclosed quote in
+    /// one cannot be closed by the other.
     package static func joined(
         _ first: String?, _ second: String
     ) throws(PatternError) -> String {
@@ -30,7 +31,7 @@ package struct JSONFilter: Hashable, Sendable {
         _ = try JSONFilter(text)
         guard text.utf8.count <= DocumentFilter.longestText else {
             throw PatternError(
-                "JSON paths have at most \(DocumentFilter.longestText) bytes together", at: 0)
+                "JSON paths exceed the limit of \(DocumentFilter.longestText) bytes in total", at: 0)
         }
         return text
     }

@@ -1,18 +1,21 @@
-/// A question to one JSON document: does a path lead to something, or to a value that compares as
-/// asked? `$.user.name`, `$.items[0]`, `$.items[*].price > 10`, `$..level == "error"`.
+/// A JSONPath predicate on one document: tests whether a path exists, or whether its value
+/// satisfies a comparison. Examples: `$.user.name`, `$.items[0]`, `$.items[*].price > 10`,
+/// `$..level == "error"`.
 ///
-/// Names are bare words or quoted in brackets; `[*]` is every element, `.*` every child, `..name`
-/// that name at any depth. It is true when it is for any of the values that the path leads to.
-/// One pass over the document with all open steps as bits, so linear whatever the path.
+/// Names are bare words or quoted in brackets. `[*]` selects every element, `.*` every child, and
+/// `..name` that name at any depth. The predicate is true if it holds for any selected value.
+/// Evaluation is one pass over the document with the active steps in a bit set, so it is linear for
+/// any path.
 package struct JSONPath: Hashable, Sendable {
+    /// One selector of a path.
     enum Step: Hashable, Sendable {
         case name([UInt8])
         case index(Int)
-        /// Every member and element.
+        /// `.*`: every object member or array element.
         case child
-        /// Every element.
+        /// `[*]`: every array element.
         case element
-        /// This name at any depth.
+        /// `..name`: the members with this name at any depth.
         case descendant([UInt8])
     }
 
@@ -37,7 +40,7 @@ package struct JSONPath: Hashable, Sendable {
     }
 
     let steps: [Step]
-    /// Nil asks only whether there is something.
+    /// The comparison to apply, or nil to test only that the path exists.
     let condition: Condition?
 
     struct Condition: Hashable, Sendable {
@@ -45,7 +48,7 @@ package struct JSONPath: Hashable, Sendable {
         var value: JSONScalar
     }
 
-    /// More steps are refused: open steps are the bits of one word.
+    /// The maximum number of steps in a path. The active steps must fit in a 64-bit set.
     static let mostSteps = 60
 
     init(steps: [Step], condition: Condition?) {
@@ -58,13 +61,15 @@ package struct JSONPath: Hashable, Sendable {
         self = try parser.parse()
     }
 
-    /// False for what is not one JSON text as well.
+    /// Returns whether the predicate holds. Returns false if the document is not a single valid
+    /// JSON text.
     package func matches(_ document: RawSpan) -> Bool {
         var matcher = JSONPathMatcher(unsafe document.withUnsafeBytes { unsafe Array($0) }, self)
         return matcher.matches()
     }
 
-    /// The steps open below a value, for its member or element.
+    /// Returns the steps that are active in a member or element of a value, given the steps active
+    /// in the value itself.
     func following(_ open: UInt64, name: [UInt8]?, index: Int) -> UInt64 {
         var next: UInt64 = 0
         var rest = open
@@ -87,7 +92,8 @@ package struct JSONPath: Hashable, Sendable {
         return next
     }
 
-    /// Whether a value that the path leads to is what was asked for; nil for an object or array.
+    /// Returns whether a selected value satisfies the condition. `value` is nil for an object or
+    /// array.
     func accepts(_ value: JSONScalar?) -> Bool {
         guard let condition else { return true }
         guard let value else { return condition.comparison == .notEqual }
@@ -95,15 +101,15 @@ package struct JSONPath: Hashable, Sendable {
     }
 }
 
-/// A JSON value without parts.
+/// A JSON value that is neither an object nor an array.
 enum JSONScalar: Hashable, Sendable {
     case null
     case bool(Bool)
     case number(Double)
-    /// Unescaped, UTF-8.
+    /// A string, unescaped, as UTF-8.
     case text([UInt8])
 
-    /// Values of different kinds are different and not ordered.
+    /// Applies a comparison. Values of different types are unequal and unordered.
     func compares(_ comparison: JSONPath.Comparison, to other: JSONScalar) -> Bool {
         switch (self, other) {
         case (.number(let left), .number(let right)): comparison.holds(left, right)

@@ -1,24 +1,24 @@
-/// Reads `JSONPath`'s notation.
+/// Parses the syntax of `JSONPath` predicates.
 struct JSONPathParser {
     private let scalars: [Unicode.Scalar]
     private var next = 0
 
     init(_ text: String) { scalars = Array(text.unicodeScalars) }
 
-    /// One path and nothing else.
+    /// Parses exactly one predicate.
     mutating func parse() throws(PatternError) -> JSONPath {
         let path = try path()
         guard next == scalars.count else { throw failure("unexpected text after the path") }
         return path
     }
 
-    /// Paths with `&&` between them.
+    /// Parses one or more predicates separated by `&&`.
     mutating func parseAll() throws(PatternError) -> [JSONPath] {
         var paths = [try path()]
         while next < scalars.count {
-            guard skip("&"), skip("&") else { throw failure("expected && or the end") }
+            guard skip("&"), skip("&") else { throw failure("expected && or the end of the filter") }
             guard paths.count < JSONFilter.mostPaths else {
-                throw failure("at most \(JSONFilter.mostPaths) JSON paths are joined")
+                throw failure("too many JSON paths, the limit is \(JSONFilter.mostPaths)")
             }
             paths.append(try path())
         }
@@ -32,7 +32,7 @@ struct JSONPathParser {
         while let step = try step() {
             steps.append(step)
             guard steps.count <= JSONPath.mostSteps else {
-                throw failure("a JSON path has at most \(JSONPath.mostSteps) steps")
+                throw failure("JSON path has too many steps, the limit is \(JSONPath.mostSteps)")
             }
         }
         skipSpaces()
@@ -109,13 +109,13 @@ struct JSONPathParser {
         case "false": return .bool(false)
         default:
             guard let number = Double(text), number.isFinite else {
-                throw failure("expected a quoted text, a number, true, false or null")
+                throw failure("expected a quoted string, a number, true, false or null")
             }
             return .number(number)
         }
     }
 
-    /// Between quotes of one kind; a backslash takes what follows as it is.
+    /// Parses a string in single or double quotes. A backslash makes the next character literal.
     private mutating func quoted() throws(PatternError) -> [UInt8] {
         let quote = scalars[next]
         next += 1

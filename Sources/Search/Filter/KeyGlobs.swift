@@ -1,12 +1,13 @@
-/// Several globs over one key: the last that matches decides. When some only let keys in, a key
-/// that none matches stays out. A folder that is kept out keeps out all below it.
+/// A list of globs that filters keys, as ripgrep's `-g` filters paths. The last matching glob
+/// decides. If any glob is not negated, a key that matches no glob is excluded. Excluding a
+/// directory excludes everything below it.
 package struct KeyGlobs: Sendable {
     private let globs: [GlobPattern]
     private let needsMatch: Bool
 
     package init(_ texts: [String]) throws(PatternError) {
         var globs: [GlobPattern] = []
-        // An empty one rules nothing out, as in ripgrep.
+        // An empty glob excludes nothing, as in ripgrep.
         for text in texts where !text.isEmpty { globs.append(try GlobPattern(text)) }
         self.globs = globs
         needsMatch = globs.contains { !$0.isExcluding }
@@ -17,7 +18,7 @@ package struct KeyGlobs: Sendable {
     package func admits(_ key: some Sequence<UInt8>) -> Bool {
         guard !globs.isEmpty else { return true }
         var path = Self.scalars(of: key)[...]
-        // A leading slash or `./` is where the globs are anchored, not part of what they match.
+        // Globs are anchored after a leading `/` or `./`, so strip it.
         while path.starts(with: [46, 47]) { path = path.dropFirst(2) }
         if path.first == 47 { path = path.dropFirst() }
         for end in path.indices where path[end] == 47 {
@@ -29,7 +30,8 @@ package struct KeyGlobs: Sendable {
         return !decisive.isExcluding
     }
 
-    /// True when nothing below the folder can be let in, so that nobody need look.
+    /// Returns whether the globs exclude everything below a directory, so that the caller can skip
+    /// it.
     package func excludes(folder: some Sequence<UInt8>) -> Bool {
         var path = Self.scalars(of: folder)[...]
         while path.starts(with: [46, 47]) { path = path.dropFirst(2) }

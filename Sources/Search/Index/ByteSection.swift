@@ -1,8 +1,8 @@
-/// Bytes of an index where they lie, in memory or in a mapped file. Valid as long as they are.
-/// Reading past the end stops the program, so whoever reads numbers from a section checks them
-/// against `count` first.
+/// A non-owning view of one section of an index, in memory or in a mapped file. It is valid only as
+/// long as the underlying bytes. An out-of-bounds read traps, so callers must first check offsets
+/// against `count`.
 @safe package struct ByteSection: @unchecked Sendable {
-    // Sendable: nobody writes to an index.
+    // Sendable because an index is immutable.
     private let bytes: UnsafeRawBufferPointer
 
     package init(_ bytes: UnsafeRawBufferPointer) { unsafe self.bytes = bytes }
@@ -11,19 +11,20 @@
 
     @inline(__always)
     subscript(index: Int) -> UInt8 {
-        precondition(index >= 0 && index < count, "byte \(index) of \(count)")
+        precondition(index >= 0 && index < count, "offset \(index) is outside a section of \(count) bytes")
         return unsafe bytes[index]
     }
 
-    /// The little-endian number at `index`.
+    /// Returns the little-endian 32-bit integer at byte offset `index`.
     @inline(__always)
     func word(_ index: Int) -> UInt32 {
-        precondition(index >= 0 && index <= count - 4, "word at \(index) of \(count)")
+        precondition(index >= 0 && index <= count - 4, "32-bit read at offset \(index) is outside a section of \(count) bytes")
         return unsafe UInt32(
             littleEndian: bytes.loadUnaligned(fromByteOffset: index, as: UInt32.self))
     }
 
-    /// The varint at `index`, which moves behind it; nil unless it ends before `end` and fits.
+    /// Decodes the varint at `index` and advances `index` past it. Returns nil if it does not end
+    /// before `end` or overflows 32 bits.
     @inline(__always)
     func varint(at index: inout Int, before end: Int) -> UInt32? {
         var value: UInt32 = 0

@@ -1,7 +1,8 @@
-/// Puts the records of a segment in the order of their keys.
+/// Builds an index's document table: the record offsets of a segment, sorted by key.
 @safe struct DocumentOrder {
     private struct Entry {
-        /// Eight bytes of the key behind what all keys begin with, the first byte highest.
+        /// The eight key bytes after the common prefix, big-endian, so that most comparisons need
+        /// not read the key.
         var word: UInt64 = 0
         var record: UInt32
         var keyStart: UInt32
@@ -10,7 +11,7 @@
 
     private let segment: UnsafeRawBufferPointer
     private var entries: [Entry] = []
-    /// How many first bytes all keys have in common.
+    /// The length in bytes of the prefix that all keys share.
     private var common = Int.max
 
     init(_ segment: UnsafeRawBufferPointer) { unsafe self.segment = segment }
@@ -27,7 +28,7 @@
         entries.append(entry)
     }
 
-    /// Four bytes for each.
+    /// Returns the record offsets in key order, as little-endian 32-bit integers.
     func sorted() -> [UInt8] {
         var entries = entries
         for index in entries.indices { entries[index].word = word(of: entries[index]) }

@@ -1,20 +1,24 @@
-/// Each scalar's stand-in among those that are equal to it without case: the ASCII small letter if
-/// there is one, else the least. So K (Kelvin) is k, and folding never makes text longer.
+/// Maps each scalar to the canonical member of its case-folding class: the lowercase ASCII letter
+/// if the class has one, otherwise the lowest scalar. For example, the Kelvin sign maps to k.
+/// Folding never makes text longer.
 ///
-/// An index holds folded text only, and a plan folds what it looks for, so one index serves both
-/// kinds of search, and no query has to spell out every variant of its letters.
+/// Both the indexed text and a query's strings are folded. One index therefore serves
+/// case-sensitive and case-insensitive searches, and a query need not enumerate the case variants
+/// of its letters.
 struct FoldTable: Sendable {
     static let shared = FoldTable()
 
-    /// Folds of single bytes; those above 0x7f are left alone.
+    /// The folded value of each byte. Bytes above 0x7f map to themselves.
     let ascii: [UInt8]
-    /// Tells tables apart: an index of another Unicode version must not be asked.
+    /// A hash of the table, stored in each index. An index built with another Unicode version must
+    /// not be used.
     let digest: UInt32
-    /// Pages of 256 scalars; page 0 stands for all that hold no cased scalar.
+    /// The table in pages of 256 scalars. Page 0 is a placeholder for all ranges without cased
+    /// scalars.
     private let pages: [UInt32]
     private let pageOfBlock: [UInt16]
 
-    /// Cased scripts end below this.
+    /// The exclusive upper bound of scalars that have case.
     private static let end: UInt32 = 0x2_0000
 
     @inline(__always)
@@ -46,7 +50,7 @@ struct FoldTable: Sendable {
         }
     }
 
-    /// Every scalar with another case and its stand-in, ascending.
+    /// Returns each scalar that has case variants with its canonical scalar, in ascending order.
     private static func pairs() -> [(UInt32, UInt32)] {
         var standIns: [UInt32: UInt32] = [:]
         for value in UInt32(0x41)..<end where standIns[value] == nil {

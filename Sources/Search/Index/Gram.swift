@@ -1,18 +1,19 @@
-/// Three bytes of folded text. A line feed stands for the edge of a line, so it is only ever the
-/// first or the last of them: what lies across two lines can be in no match.
+/// Three consecutive bytes of case-folded text. A line feed represents the start or end of a line.
+/// It is never the middle byte, because no match spans two lines.
 struct Gram: Hashable, Sendable {
-    /// 24 bits, the first byte highest.
+    /// The three bytes in the low 24 bits, the first byte most significant.
     let bits: UInt32
 
-    /// No text has it: its postings name the units that are not indexed, and so are always
-    /// candidates.
+    /// A reserved trigram that no text produces. Its posting list holds the unindexed blocks, which
+    /// are candidates for every query.
     static let opaque = Gram(bits: 0x0a0a0a)
-    /// A marker gram whose postings name the units in which only ASCII grams are indexed.
+    /// A reserved trigram whose posting list holds the blocks in which only ASCII trigrams are
+    /// indexed.
     static let opaqueBeyondASCII = Gram(bits: 0x0a0a8a)
 
     var isASCII: Bool { bits & 0x80_8080 == 0 }
 
-    /// All of a text, rarest first by a guess, each once.
+    /// Returns the distinct trigrams of `text`, ordered by estimated frequency, rarest first.
     static func all(of text: [UInt8]) -> [Gram] {
         guard text.count >= 3 else { return [] }
         var seen: Set<Gram> = []

@@ -1,30 +1,34 @@
-/// The distinct grams of one unit at a time.
+/// Collects the distinct trigrams of one block at a time.
 ///
-/// One bit for each possible gram says whether the unit has it already. Grams of ASCII alone,
-/// nearly all of them, have a set of their own that is small enough for the processor's caches.
-/// Grams with a line feed in the middle are marked for good, so that they never count as new and
-/// nothing has to look for line feeds.
+/// A bit set with one bit per possible trigram detects duplicates. ASCII trigrams, the vast
+/// majority, have a separate set that fits in the CPU cache. Trigrams with a line feed in the
+/// middle are permanently marked as seen, so they are never added and the loop need not test for
+/// line feeds.
 @safe struct GramCollector: ~Copyable {
-    /// More distinct grams than this, and the unit is not worth an index: see `isOpaque`.
+    /// The maximum number of distinct trigrams in a block that is worth indexing. See
+    /// `isSaturated`.
     static let most = 1 << 16
-    /// Bytes between two looks at how many there are.
+    /// The number of bytes processed between checks of `isSaturated`.
     private static let block = 4096
 
     private var ascii = GramSet(bitsPerByte: 7, room: Self.most + Self.block + 8)
     private var others = GramSet(bitsPerByte: 8, room: Self.most + Self.block + 8)
     private let fold = FoldTable.shared
-    /// The last two folded bytes; the first text begins a line.
+    /// The last two folded bytes. Initially line feeds, because a text starts at the start of a
+    /// line.
     private var last: UInt32 = 0x0a0a
 
     var count: Int { ascii.count + others.count }
 
-    /// Grams of ASCII alone.
+    /// The number of trigrams that consist only of ASCII bytes.
     var asciiCount: Int { ascii.count }
 
-    /// Too many grams have been seen; the rest of the unit need not be looked at.
+    /// Whether the block has too many distinct trigrams to index, so that the rest of it can be
+    /// skipped.
     var isOpaque: Bool { count > Self.most }
 
-    /// Writes the grams of the unit, those of ASCII first, to `target`, which has room for them.
+    /// Writes the block's trigrams to `target`, ASCII trigrams first. `target` must have enough
+    /// capacity.
     func write(to target: UnsafeMutablePointer<UInt32>, isASCIIOnly: Bool) {
         for index in 0..<ascii.count {
             let code = unsafe ascii.list[index]
@@ -41,7 +45,7 @@
         others.removeAll()
     }
 
-    /// Adds whole lines: the text begins one, and its end is the end of one.
+    /// Adds the trigrams of `text`, whose start and end are treated as line boundaries.
     mutating func add(_ text: UnsafeRawBufferPointer) {
         guard !isOpaque else { return }
         last = 0x0a0a
@@ -103,7 +107,7 @@
         }
     }
 
-    /// A scalar that is not ASCII is folded; a byte that begins none stands for itself.
+    /// Adds one non-ASCII scalar after folding it. A byte of invalid UTF-8 is added unchanged.
     private mutating func addScalar(of text: UnsafeRawBufferPointer, _ index: inout Int) {
         guard let (scalar, length) = unsafe UTF8Decoding.scalar(in: text, at: index) else {
             step(unsafe text[index])
@@ -115,13 +119,13 @@
     }
 }
 
-/// A set of three small numbers packed into one, and its members in the order of insertion.
+/// A set of packed trigrams: a bit set for membership and a list of the members in insertion order.
 @safe private struct GramSet: ~Copyable {
     private let seen: UnsafeMutablePointer<UInt64>
     let list: UnsafeMutablePointer<UInt32>
     var count = 0
 
-    /// - Parameter room: more members are never in it.
+    /// - Parameter capacity: The maximum number of members. The caller must not exceed it.
     init(bitsPerByte bits: UInt32, room: Int) {
         let words = 1 << Int(3 * bits - 6)
         unsafe seen = .allocate(capacity: words)
@@ -146,8 +150,8 @@
         count = grown
     }
 
-    /// With the count elsewhere, so that it can stay in a register. Nothing here is a branch,
-    /// because no processor can foresee which gram is new.
+    /// Inserts a trigram, using a count held by the caller so that it can stay in a register. The
+    /// code is branch-free, because the CPU cannot predict whether a trigram is new.
     @inline(__always)
     func insert(_ gram: UInt32, _ count: inout Int) {
         let word = Int(truncatingIfNeeded: gram &>> 6)
@@ -158,7 +162,8 @@
     }
 
     mutating func removeAll() {
-        // No member shares a word with those that are marked for good.
+        // Clearing entire words is safe: no member shares a word with the permanently marked
+        // trigrams.
         for index in 0..<count { unsafe seen[Int(list[index] >> 6)] = 0 }
         count = 0
     }

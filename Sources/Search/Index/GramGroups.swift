@@ -1,8 +1,9 @@
-/// Gathers (gram, unit) pairs of a whole segment, and gives them back gram by gram.
+/// Collects the (trigram, block) pairs of a segment and sorts them into posting lists.
 ///
-/// Units go in groups of up to 256, so that a pair is 32 bits, a group fits a cache, and sorting it
-/// by gram takes two passes. Sorted groups are kept as bytes, a little more than one for each pair:
-/// for each gram its three bytes, how many units more than one, and those units.
+/// Blocks are processed in groups of up to 256, so that a pair takes 32 bits, a group fits in the
+/// CPU cache, and a radix sort by trigram takes two passes. A sorted group is encoded in slightly
+/// more than one byte per pair: for each trigram, its three bytes, its number of blocks minus one,
+/// and one byte per block.
 @safe struct GramGroups: ~Copyable {
     private static let unitsPerGroup = 256
     private static let room = 1 << 20
@@ -12,7 +13,7 @@
     private var count = 0
     private var unitsInGroup = 0
     private var finished: [SortedGroup] = []
-    /// Sorted groups as bytes, one behind the other; grows, and is kept.
+    /// The encoded sorted groups, concatenated. The buffer grows as needed and is reused.
     private var runs: UnsafeMutablePointer<UInt8>
     private var runsUsed = 0
     private var runsRoom = Self.room
@@ -21,7 +22,7 @@
 
     init() {
         unsafe pairs = .allocate(capacity: Self.room)
-        // Also takes a sorted group as bytes: at most five for each pair.
+        // This buffer also receives the encoded group, which takes at most five bytes per pair.
         unsafe sorted = .allocate(capacity: Self.room / 4 * 5)
         unsafe runs = .allocate(capacity: runsRoom)
     }
@@ -37,18 +38,18 @@
         (count, unitsInGroup, units, runsUsed) = (0, 0, 0, 0)
     }
 
-    /// The next unit is not indexed.
+    /// Adds the next block without any trigrams.
     mutating func addOpaqueUnit() {
         if unitsInGroup == Self.unitsPerGroup { closeGroup() }
         unitsInGroup += 1
         units += 1
     }
 
-    /// The distinct grams of the next unit.
+    /// Adds the next block with the trigrams in `collector`.
     mutating func addUnit(_ collector: borrowing GramCollector, isASCIIOnly: Bool) {
         let added = isASCIIOnly ? collector.asciiCount : collector.count
         if unitsInGroup == Self.unitsPerGroup || count + added > Self.room { closeGroup() }
-        precondition(count + added <= Self.room, "\(added) grams in a unit")
+        precondition(count + added <= Self.room, "too many trigrams in one block: \(added)")
         let unit = UInt32(unitsInGroup)
         unsafe collector.write(to: pairs + count, isASCIIOnly: isASCIIOnly)
         for index in count..<count + added { unsafe pairs[index] = pairs[index] << 8 | unit }
@@ -57,7 +58,7 @@
         units += 1
     }
 
-    /// Visits each gram once, ascending, with its units, ascending.
+    /// Calls `body` once for each trigram, in ascending order, with its ascending block numbers.
     mutating func forEachGram(_ body: (Gram, UnsafeBufferPointer<UInt32>) -> Void) {
         closeGroup()
         let numbers = UnsafeMutablePointer<UInt32>.allocate(capacity: units + 1)
@@ -97,7 +98,7 @@
         runsUsed += length
     }
 
-    /// By twelve bits, leaving equal ones in order.
+    /// Runs one stable radix sort pass on the 12 bits starting at `shift`.
     private func sort(
         from source: UnsafeMutablePointer<UInt32>, to target: UnsafeMutablePointer<UInt32>,
         shift: UInt32
@@ -121,7 +122,7 @@
         }
     }
 
-    /// The sorted pairs as bytes. Returns how many.
+    /// Encodes the sorted pairs into `bytes` and returns the number of bytes written.
     private func writeRuns(to bytes: UnsafeMutablePointer<UInt8>) -> Int {
         var (index, used) = (0, 0)
         while index < count {
@@ -142,14 +143,14 @@
     }
 }
 
-/// Where the bytes of one sorted group are.
+/// The location of one encoded group in the `runs` buffer.
 private struct SortedGroup {
     let start: Int
     let length: Int
     let firstUnit: UInt32
 }
 
-/// The next gram of each of many sorted groups, sixteen to a vector.
+/// A k-way merge of sorted groups. It stores each group's next trigram in SIMD vectors of 16.
 private struct MergeHeads {
     private var runs: [SortedRun]
     private var grams: [SIMD16<UInt32>]
@@ -160,13 +161,14 @@ private struct MergeHeads {
         for (place, run) in runs.enumerated() { grams[place / 16][place % 16] = run.gram }
     }
 
-    /// Nil at the end of all.
+    /// The lowest next trigram of any group, or nil when all groups are exhausted.
     var least: UInt32? {
         let least = grams.reduce(UInt32.max) { min($0, $1.min()) }
         return least == .max ? nil : least
     }
 
-    /// Returns how many units were written.
+    /// Writes the blocks that contain `trigram` to `numbers`, advances their groups, and returns
+    /// the number of blocks.
     mutating func takeUnits(
         of gram: UInt32, into numbers: UnsafeMutablePointer<UInt32>
     ) -> Int {
@@ -182,13 +184,13 @@ private struct MergeHeads {
     }
 }
 
-/// One sorted group, and how far it was read.
+/// A cursor over one encoded sorted group.
 @safe private struct SortedRun {
     private let bytes: UnsafeMutablePointer<UInt8>
     private let length: Int
     private let firstUnit: UInt32
     private var next = 0
-    /// The gram that it goes on with; `max` at its end.
+    /// The next trigram, or `UInt32.max` at the end of the group.
     private(set) var gram = UInt32.max
 
     init(_ group: SortedGroup, in runs: UnsafeMutablePointer<UInt8>) {

@@ -1,5 +1,6 @@
-/// The units that hold one gram: ascending numbers as differences in varints, or a bit for each
-/// unit, whichever is shorter. Most lists hold a few numbers, and for those nothing is shorter.
+/// The list of blocks that contain one trigram, encoded as varint deltas or as a bitmap with one
+/// bit per block, whichever is shorter. Most lists have few entries, for which deltas are the most
+/// compact encoding.
 struct PostingList {
     enum Form: UInt8 {
         case differences = 0
@@ -7,13 +8,15 @@ struct PostingList {
     }
 
     let form: Form
-    /// Where its bytes are among the postings.
+    /// The list's byte range in the postings section.
     let range: Range<Int>
 
-    /// An upper bound of how many units it names; for a bitmap of `units` a guess.
+    /// Estimates the number of blocks in the list: an upper bound for deltas, half of `blockCount`
+    /// for a bitmap.
     func estimate(units: Int) -> Int { form == .bitmap ? units / 2 : range.count }
 
-    /// Appends ascending numbers below `units`.
+    /// Appends the shorter encoding of `numbers`, which must ascend and be below `blockCount`, and
+    /// returns the encoding used.
     static func encode(
         _ numbers: UnsafeBufferPointer<UInt32>, units: Int, into bytes: inout [UInt8]
     ) -> Form {
@@ -32,7 +35,8 @@ struct PostingList {
         }
     }
 
-    /// False when that would take more than `limit` bytes; never less than one for each number.
+    /// Appends `numbers` as varint deltas, at least one byte each. Returns false, and appends
+    /// nothing, if they need more than `limit` bytes.
     private static func writeDifferences(
         _ numbers: UnsafeBufferPointer<UInt32>, to buffer: UnsafeMutableBufferPointer<UInt8>,
         _ limit: Int, _ bytes: inout [UInt8]
@@ -57,8 +61,8 @@ struct PostingList {
         return true
     }
 
-    /// Adds the units to `set`. False when the bytes are not such a list; what was read before that
-    /// is in the set.
+    /// Adds the list's blocks to `set`. Returns false if the list is corrupt; blocks decoded before
+    /// the error remain in the set.
     func read(_ postings: ByteSection, into set: inout UnitSet) -> Bool {
         guard range.lowerBound >= 0, range.upperBound <= postings.count else { return false }
         switch form {
@@ -93,7 +97,8 @@ struct PostingList {
 }
 
 extension [UInt8] {
-    /// Seven bits a byte, the lowest first; the top bit says that more follow.
+    /// Appends a LEB128 varint: seven bits per byte, lowest first, with the top bit set on all but
+    /// the last byte.
     mutating func appendVarint(_ value: UInt32) {
         var rest = value
         while rest >= 0x80 {

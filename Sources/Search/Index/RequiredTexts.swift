@@ -1,23 +1,24 @@
-/// What every match of a pattern must contain, as folded text: the same tree that drives the
-/// matcher, read for the index.
+/// The case-folded strings that every match of a pattern must contain, derived from its syntax tree
+/// for querying the trigram index. The analysis follows Russ Cox, "Regular Expression Matching with
+/// a Trigram Index".
 ///
-/// The edges of a line count as line feeds, because an index does the same. That is right as long
-/// as `$` holds before a line feed and nowhere else.
+/// The start and end of a line are represented as line feeds, as in the index. This is correct only
+/// as long as `$` matches before a line feed and nowhere else.
 struct RequiredTexts {
     typealias Texts = [[UInt8]]
 
-    /// The pattern matches nothing but these, when they are few.
+    /// The set of all strings that the pattern matches, or nil if it is too large or unknown.
     private(set) var exact: Texts?
-    /// Every match begins, and ends, with one of these.
+    /// Every match starts with one of `prefixes` and ends with one of `suffixes`.
     private var heads: Texts = [[]]
     private var ends: Texts = [[]]
-    /// Every match contains a text of each clause.
+    /// An AND of ORs: every match contains at least one string of each clause.
     private(set) var clauses: [Texts] = []
 
-    /// Texts of one clause.
+    /// The maximum number of strings in one clause.
     private static let mostTexts = 256
     private static let longestText = 256
-    /// Members of a class that are spelt out.
+    /// The maximum size of a character class, after folding, that is expanded into strings.
     private static let mostScalars = 16
 
     init(_ syntax: Syntax) {
@@ -33,7 +34,8 @@ struct RequiredTexts {
         }
     }
 
-    /// Clauses that an index can be asked about, each once.
+    /// The distinct clauses in which every string has a trigram, so that the index can evaluate
+    /// them.
     var usableClauses: [Texts] {
         var found: [Texts] = []
         for clause in exact.map({ [$0] }) ?? clauses
@@ -75,7 +77,8 @@ struct RequiredTexts {
             clauses += [run] + part.clauses
             if isWhole { heads = run }
             isWhole = false
-            // The end of what was appended last still stands before what comes.
+            // The last bytes of the previous run still precede the next part, so keep the trigrams
+            // that span both.
             let next = part.exact ?? part.ends
             run = part.exact == nil ? next : Self.product(Self.tails(of: run), next) ?? next
         }
@@ -116,7 +119,7 @@ struct RequiredTexts {
         }
     }
 
-    /// The clause of which the shortest text is longest.
+    /// The most selective usable clause: the one whose shortest string is longest.
     private var bestClause: Texts? {
         usableClauses.max { Self.shortest($0) < Self.shortest($1) }
     }
@@ -138,7 +141,8 @@ struct RequiredTexts {
         return joined.allSatisfy { $0.count <= longestText } ? joined : nil
     }
 
-    /// The last two bytes of each: what a gram that goes on from them needs.
+    /// Returns the distinct two-byte suffixes of `strings`, which suffice to form trigrams with the
+    /// text that follows.
     private static func tails(of texts: Texts) -> Texts {
         var tails: Texts = []
         for text in texts {

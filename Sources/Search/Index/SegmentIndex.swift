@@ -1,15 +1,16 @@
-/// The index of one segment as it lies in memory or in a file: which units may hold a gram.
+/// A read-only view of one segment's trigram index, in memory or in a file. It maps each trigram to
+/// the blocks (ranges of about 8 KB) that may contain it.
 ///
-/// It is read in place, each number checked before it is used, so that bytes that are not what a
-/// builder wrote give wrong candidates at worst. Checksums are for whoever keeps the bytes.
+/// The index is read in place and every number is checked before use, so corrupt bytes at worst
+/// yield wrong candidates. Checksums are the responsibility of the storage layer.
 package struct SegmentIndex: Sendable {
     static let gramsPerBlock = 64
     private static let factBytes = 32
     private static let blockBytes = 12
 
-    /// Bytes of a unit as the builder was told.
+    /// The target block size in bytes that the index was built with.
     package let unitSize: Int
-    /// How much of the segment it covers: all of it.
+    /// The number of segment bytes covered: the segment's length when the index was built.
     package let segmentBytes: Int
     package let units: Int
     package let documents: Int
@@ -20,7 +21,8 @@ package struct SegmentIndex: Sendable {
     private let dictionary: ByteSection
     private let postings: ByteSection
 
-    /// Nil when the parts do not fit together, or were made with another table of folds.
+    /// Returns nil if the sections are inconsistent or were built with a different case-folding
+    /// table.
     package init?(
         facts: ByteSection, units unitTable: ByteSection, documents documentTable: ByteSection,
         dictionary: ByteSection, postings: ByteSection
@@ -42,8 +44,8 @@ package struct SegmentIndex: Sendable {
         self.postings = postings
     }
 
-    /// Where unit number `index` lies in the segment, and the record that its first byte belongs
-    /// to. Nil when the bytes do not make sense.
+    /// Returns the byte range of a block in the segment, and the offset of the record that contains
+    /// its first byte. Returns nil if `index` is out of range or the entry is corrupt.
     package func unit(_ index: Int) -> (range: Range<Int>, record: Int)? {
         guard index >= 0, index < units else { return nil }
         let start = Int(unitTable.word(index * 8))
@@ -53,15 +55,16 @@ package struct SegmentIndex: Sendable {
         return (start..<end, record)
     }
 
-    /// Where the record begins that is number `index` in the order of keys.
+    /// Returns the offset of the record at position `index` in key order, or nil if `index` is out
+    /// of range or the entry is corrupt.
     package func document(_ index: Int) -> Int? {
         guard index >= 0, index < documents else { return nil }
         let place = Int(documentTable.word(index * 4))
         return place < segmentBytes ? place : nil
     }
 
-    /// Adds the units that may hold the gram to `set`, but for those that are not indexed at all;
-    /// false when the bytes do not make sense.
+    /// Adds the blocks that may contain `trigram` to `set`, except for entirely unindexed blocks.
+    /// Returns false if the index is corrupt.
     func read(_ gram: Gram, into set: inout UnitSet) -> Bool {
         gram.isASCII || gram == .opaqueBeyondASCII || list(.opaqueBeyondASCII, into: &set)
             ? list(gram, into: &set) : false
@@ -106,7 +109,7 @@ package struct SegmentIndex: Sendable {
         return .none
     }
 
-    /// The last block whose first gram is not above this one.
+    /// Returns the last dictionary page whose first trigram is not above `trigram`.
     private func block(of gram: Gram) -> Int? {
         var low = 0
         var high = blocks

@@ -1,13 +1,15 @@
-/// Makes the index of a segment from its bytes: cuts it into units, gathers their grams, and puts
-/// its documents in the order of their keys.
+/// Builds the trigram index of a segment: splits the segment into blocks, collects each block's
+/// trigrams, and sorts the documents by key.
 ///
-/// A unit is about `unitSize` bytes of neighbouring records, or a slice of one large value, cut at
-/// the end of a line. A line is never cut, so a line that matches lies in one unit.
+/// A block is about `blockSize` bytes of adjacent records, or a slice of one large value that ends
+/// at a line boundary. Lines are never split, so a matching line always lies within one block.
 @safe package struct SegmentIndexBuilder: ~Copyable {
-    /// Where hardly a gram comes twice, as in compressed data, postings would be larger than the
-    /// text and rule nothing out. Of a unit with more distinct grams than this, and than seven
-    /// eighths of its bytes, only grams of ASCII are indexed, which are few in binary data; it is
-    /// a candidate for all others, or for everything if even those are too many.
+    /// The lower bound of the limit on a block's distinct trigrams; the limit is otherwise seven
+    /// eighths of its text bytes. In high-entropy data, such as compressed values, postings would
+    /// be larger than the text and exclude nothing. A block above the limit therefore has only its
+    /// ASCII trigrams indexed, which are rare in binary data, and is a candidate for every other
+    /// trigram. If the ASCII trigrams also exceed the limit, the block is not indexed and is always
+    /// a candidate.
     private static let leastNoise = 2048
 
     private let segment: UnsafeRawBufferPointer
@@ -17,26 +19,27 @@
     private var documents: DocumentOrder
     private var opaque: [UInt32] = []
     private var opaqueBeyondASCII: [UInt32] = []
-    /// Where the open unit begins, and the bytes of values in it.
+    /// The segment offset at which the open block starts. `textBytes` counts the value bytes in
+    /// that block.
     private var unitStart: Int?
     private var textBytes = 0
 
     /// - Parameters:
-    ///   - segment: all that is in use of it; valid until `finish`.
-    ///   - workspace: nobody else uses it until `finish`.
+    ///   - segment: The used bytes of the segment. They must stay valid until `finish`.
+    ///   - buffers: Scratch memory, used exclusively by this builder until `finish`.
     package init(
         _ segment: UnsafeRawBufferPointer, unitSize: Int,
         in workspace: IndexWorkspace = IndexWorkspace()
     ) {
         self.workspace = workspace
         workspace.clear()
-        precondition(unitSize >= 256 && segment.count < 1 << 31, "units of \(unitSize) bytes")
+        precondition(unitSize >= 256 && segment.count < 1 << 31, "invalid block size \(unitSize), or the segment is too large")
         unsafe self.segment = segment
         self.unitSize = unitSize
         documents = unsafe DocumentOrder(segment)
     }
 
-    /// The next record that is alive, by where it and its parts are in the segment.
+    /// Adds the next live record, given the segment offsets of the record, its key and its value.
     package mutating func add(record: Int, key: Range<Int>, value: Range<Int>) {
         documents.add(record, key: key)
         pass(record: record)
@@ -47,7 +50,7 @@
         }
     }
 
-    /// The next record, which is dead or has no value: no more than bytes to skip.
+    /// Adds the next record without indexing it, because it is dead or has no value.
     package mutating func pass(record: Int) {
         if let unitStart, record - unitStart < unitSize { return }
         openUnit(at: record, record)
@@ -57,7 +60,7 @@
         closeUnit()
         parts.documents = documents.sorted()
         var writer = DictionaryWriter(units: workspace.groups.units)
-        // They keep their places among the others.
+        // Merge the marker trigrams into the sorted sequence of real trigrams.
         var special = [(Gram.opaque, opaque), (Gram.opaqueBeyondASCII, opaqueBeyondASCII)]
             .filter { !$0.1.isEmpty }[...]
         unsafe workspace.groups.forEachGram { gram, units in
@@ -86,7 +89,7 @@
     private mutating func addSlices(of value: Range<Int>, _ record: Int) {
         var start = value.lowerBound
         while start < value.upperBound {
-            // What stands before the first slice belongs to its unit.
+            // The record's header and key belong to the block of the first slice.
             if start > value.lowerBound || textBytes > 0 {
                 openUnit(at: start > value.lowerBound ? start : record, record)
             }
@@ -127,7 +130,7 @@
     }
 }
 
-/// The memory that making an index takes, some 12 MB, to be used again for the next one.
+/// Scratch memory for building an index, about 12 MB, reused from one build to the next.
 package final class IndexWorkspace {
     fileprivate var collector = GramCollector()
     fileprivate var groups = GramGroups()
@@ -140,7 +143,8 @@ package final class IndexWorkspace {
     }
 }
 
-/// Writes grams, ascending, and their postings.
+/// Writes the dictionary and postings sections of an index. Trigrams must be appended in ascending
+/// order.
 private struct DictionaryWriter {
     private var blockTable: [UInt8] = []
     private var entries: [UInt8] = []

@@ -1,21 +1,23 @@
-/// What a segment's index is made of. Whoever keeps it puts a checksum on each part; all numbers
-/// are little-endian (docs/storage.md).
+/// The encoded sections of a segment's trigram index. All integers are little-endian, and the
+/// storage layer adds a checksum to each section (docs/storage.md).
 package struct SegmentIndexParts: Hashable, Sendable {
-    /// `SegmentIndex.Facts`.
+    /// Eight 32-bit fields: block size, bytes covered, the numbers of blocks, documents, dictionary
+    /// pages and trigrams, the digest of the case-folding table, and zero.
     package var facts: [UInt8] = []
-    /// For each unit where it begins in the segment, and the record that this place belongs to.
+    /// For each block, its start offset in the segment and the offset of the record that contains
+    /// that byte.
     package var units: [UInt8] = []
-    /// Where the records that were alive begin, in the order of their keys.
+    /// The offsets of the records that were live at build time, in key order.
     package var documents: [UInt8] = []
-    /// For each block of grams its first gram and where it goes on in the rest of this part and in
-    /// the postings; then for each gram the difference to the one before, and length and form of
-    /// its postings.
+    /// A page table followed by the trigram entries. For each page of trigrams, the table holds the
+    /// first trigram and the page's offsets in the entries and in `postings`. Each entry holds the
+    /// delta from the previous trigram and the length and encoding of its posting list.
     package var dictionary: [UInt8] = []
     package var postings: [UInt8] = []
 
     package init() {}
 
-    /// In the order that they are stored in.
+    /// All sections, in storage order.
     package var all: [[UInt8]] { [facts, units, documents, dictionary, postings] }
 
     package static let count = 5

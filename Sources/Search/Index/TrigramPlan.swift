@@ -1,9 +1,9 @@
 package import GrepvineDistCore
 
-/// What an index can be asked for a query: clauses of folded texts, of each of which every match
-/// contains one. The plan only ever rules units out; what matches is for the matcher to say.
+/// The trigram index query for a grep: an AND of clauses, each an OR of case-folded strings. The
+/// plan only excludes blocks; the matcher decides what actually matches.
 package struct TrigramPlan: Sendable {
-    /// One text that is looked for, and its grams, rarest first by a guess.
+    /// One string of a clause and its trigrams, ordered by estimated frequency, rarest first.
     private struct Alternative {
         let text: [UInt8]
         let grams: [Gram]
@@ -11,12 +11,14 @@ package struct TrigramPlan: Sendable {
 
     private let clauses: [[Alternative]]
 
-    /// With this few candidates left, matching is cheaper than asking on.
+    /// With at most this many candidate blocks, scanning them is cheaper than reading more posting
+    /// lists.
     private static let few = 2
-    /// Grams of one text that are asked for.
+    /// The maximum number of trigrams looked up for one string.
     private static let mostGrams = 32
     private static let mostClauses = 6
-    /// With more of its units than this as candidates, a segment is scanned as a whole.
+    /// If more than this fraction of a segment's blocks are candidates, the entire segment is
+    /// scanned.
     private static let worthwhileShare = 0.6
 
     package init(_ query: GrepQuery) throws(PatternError) {
@@ -33,16 +35,18 @@ package struct TrigramPlan: Sendable {
         clauses = Array(all.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.mostClauses))
     }
 
-    /// Few alternatives with many grams first.
+    /// Returns a clause's sort key. Clauses with few alternatives and many trigrams are evaluated
+    /// first.
     private static func cost(_ clause: [Alternative]) -> Int {
         clause.count * 64 - (clause.map(\.grams.count).min() ?? 0)
     }
 
-    /// Nothing that every match contains is long enough: everything is scanned.
+    /// Whether the index cannot narrow the search, typically because no required string contains a
+    /// trigram.
     package var isScan: Bool { clauses.isEmpty }
 
-    /// The units of a segment that may hold a match. Nil when the index is of no use: then the
-    /// whole segment may.
+    /// Returns the blocks of a segment that may contain a match, or nil if the entire segment
+    /// should be scanned.
     package func candidates(in index: SegmentIndex) -> UnitSet? {
         guard !isScan else { return nil }
         var found = UnitSet(units: index.units, all: true)
@@ -80,9 +84,9 @@ package struct TrigramPlan: Sendable {
 }
 
 extension TrigramPlan: CustomStringConvertible {
-    /// One line for each clause; a line feed stands for the edge of a line.
+    /// The plan with one clause per line. `\n` in a string represents the start or end of a line.
     package var description: String {
-        guard !isScan else { return "scan: no text of three bytes or more is in every match" }
+        guard !isScan else { return "scan: the pattern has no required string of three or more bytes" }
         return clauses.map { clause in
             let texts = clause.prefix(8).map { "\"\(Self.shown($0.text))\"" }
             let rest = clause.count > 8 ? " or one of \(clause.count - 8) more" : ""

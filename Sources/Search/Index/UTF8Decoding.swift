@@ -1,7 +1,7 @@
-/// UTF-8 as far as folding needs it.
+/// Minimal UTF-8 decoding and encoding for case folding.
 enum UTF8Decoding {
-    /// The scalar of two to four bytes that lies at `index`, and its length; nil when the bytes
-    /// there are no whole scalar.
+    /// Decodes the two- to four-byte scalar at `index` and returns it with its length. Returns nil
+    /// if the bytes are invalid or truncated.
     static func scalar(
         in text: UnsafeRawBufferPointer, at index: Int
     ) -> (scalar: UInt32, length: Int)? {

@@ -1,6 +1,6 @@
-/// Some of the units of one segment, as bits.
+/// A set of block numbers of one segment, stored as a bitmap.
 package struct UnitSet: Hashable, Sendable {
-    /// How many units the segment has.
+    /// The number of blocks in the segment.
     package let units: Int
     private(set) var words: [UInt64]
 
@@ -18,7 +18,7 @@ package struct UnitSet: Hashable, Sendable {
         words[unit >> 6] >> UInt64(unit & 63) & 1 == 1
     }
 
-    /// False when there is no such unit, and then nothing changes.
+    /// Inserts a block. Returns false, leaving the set unchanged, if the number is out of range.
     @inline(__always)
     mutating func insert(_ unit: Int) -> Bool {
         guard unit >= 0, unit < units else { return false }
@@ -26,7 +26,7 @@ package struct UnitSet: Hashable, Sendable {
         return true
     }
 
-    /// Or-s in eight units from `8 * byte` on.
+    /// ORs `bits` into the eight blocks starting at `8 * byte`.
     mutating func insert(bits: UInt8, at byte: Int) {
         words[byte >> 3] |= UInt64(bits) << UInt64(8 * (byte & 7))
     }
@@ -39,7 +39,7 @@ package struct UnitSet: Hashable, Sendable {
         for index in words.indices { words[index] &= other.words[index] }
     }
 
-    /// Neighbouring units as one range each, ascending.
+    /// The maximal ranges of consecutive blocks, in ascending order.
     package var runs: [Range<Int>] {
         var runs: [Range<Int>] = []
         for (index, word) in words.enumerated() {

@@ -1,7 +1,7 @@
-/// How common bytes are in source code, documentation and data: a guess that decides which bytes
-/// of a literal to look for, and never what matches.
+/// Estimated byte frequencies in source code, documentation and data. The estimates only choose
+/// which bytes a prefilter looks for and never affect what matches.
 enum ByteFrequency {
-    /// Twelve times the binary logarithm of how many bytes pass for one of these.
+    /// The rarity of each ASCII byte: 12 × log2(1 / frequency).
     private static let ascii: [UInt8] = [
         132, 171, 171, 177, 170, 177, 178, 176, 169, 99, 62, 177, 176, 159, 177, 176,
         170, 176, 177, 176, 176, 177, 177, 177, 177, 177, 177, 176, 177, 176, 177, 176,
@@ -13,10 +13,10 @@ enum ByteFrequency {
         69, 123, 59, 56, 52, 72, 89, 92, 92, 85, 118, 126, 130, 126, 151, 175,
     ]
 
-    /// Higher is rarer.
+    /// Returns the rarity of a byte. An increase of 12 halves the frequency.
     static func rarity(of byte: UInt8) -> Int { byte < 128 ? Int(ascii[Int(byte)]) : 165 }
 
-    /// The share of this byte among all bytes.
+    /// Returns the estimated fraction of all bytes that equal `byte`.
     static func share(of byte: UInt8) -> Double {
         var share = 1.0
         for _ in 0..<(rarity(of: byte) / 12) { share /= 2 }

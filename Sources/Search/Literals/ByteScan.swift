@@ -1,11 +1,11 @@
 extension UnsafeRawBufferPointer {
-    /// Sixteen bytes from `index`, which must lie inside the buffer.
+    /// Loads the 16 bytes at `index`, all of which must lie inside the buffer.
     @inline(__always)
     func block(at index: Int) -> SIMD16<UInt8> {
         unsafe loadUnaligned(fromByteOffset: index, as: SIMD16<UInt8>.self)
     }
 
-    /// The first line feed in `start..<end`, or `end`.
+    /// Returns the offset of the first line feed in `start..<end`, or `end`.
     func lineFeed(from start: Int, to end: Int) -> Int {
         var index = start
         let feed = SIMD16<UInt8>(repeating: 10)
@@ -17,7 +17,8 @@ extension UnsafeRawBufferPointer {
         return index
     }
 
-    /// The first `byte` in `start..<end`, or `end`, for long ways.
+    /// Returns the offset of the first `byte` in `start..<end`, or `end`. Optimised for long
+    /// distances.
     func first(of byte: UInt8, from start: Int, to end: Int) -> Int {
         var index = start
         let wanted = SIMD16<UInt8>(repeating: byte)
@@ -33,7 +34,7 @@ extension UnsafeRawBufferPointer {
         return index
     }
 
-    /// Where the line of `index` begins, looking back no further than `start`.
+    /// Returns the start of the line that contains `index`, looking back no further than `start`.
     func lineStart(of index: Int, from start: Int) -> Int {
         var at = index
         let feed = SIMD16<UInt8>(repeating: 10)
@@ -47,7 +48,7 @@ extension UnsafeRawBufferPointer {
         return at
     }
 
-    /// How many line feeds `start..<end` holds.
+    /// Counts the line feeds in `start..<end`.
     func lineFeeds(from start: Int, to end: Int) -> Int {
         var index = start
         var count = 0
@@ -56,7 +57,7 @@ extension UnsafeRawBufferPointer {
             var lanes = SIMD16<UInt8>.zero
             let stop = Swift.min(end, index + 16 * 255)
             while index + 16 <= stop {
-                // A lane that is equal is all ones, which is minus one.
+                // A matching lane is all ones, which is -1, so subtracting it adds one.
                 lanes &-= unsafe (block(at: index) .== feed).bytes
                 index += 16
             }
@@ -71,7 +72,7 @@ extension UnsafeRawBufferPointer {
 }
 
 extension SIMDMask where Storage == SIMD16<Int8> {
-    /// All ones in the lanes that are set.
+    /// The mask as bytes: 0xff in the lanes that are set, 0 elsewhere.
     @inline(__always)
     var bytes: SIMD16<UInt8> { unsafe unsafeBitCast(self, to: SIMD16<UInt8>.self) }
 

@@ -1,25 +1,26 @@
-/// A set of bytes as at most two ranges, which sixteen places at a time can be compared with. Where
-/// it stands for more ranges, it holds what lies between them, too: all its uses are filters.
+/// A set of bytes stored as at most two ranges, so that SIMD can test 16 bytes at a time. A set
+/// that needs more ranges is widened to include the gaps, which is safe because it is used only in
+/// prefilters.
 struct ByteSet: Hashable, Sendable {
     private(set) var low: UInt8
     private(set) var width: UInt8
-    /// Start of the second range, which repeats the first when one is enough.
+    /// The start of the second range, which equals the first range if one is enough.
     private(set) var otherLow: UInt8
     private(set) var otherWidth: UInt8
 
-    /// The smallest two ranges that cover these. Nil for none.
+    /// Creates the smallest two ranges that cover `bytes`. Returns nil if `bytes` is empty.
     init?(covering bytes: some Sequence<UInt8>) {
         let sorted = Set(bytes).sorted()
         guard let first = sorted.first, let last = sorted.last else { return nil }
-        // The widest gap is what the ranges leave out.
+        // Split the two ranges at the widest gap.
         let gap = zip(sorted, sorted.dropFirst()).max { $0.1 - $0.0 < $1.1 - $1.0 }
         let (end, start) = gap.flatMap { $0.1 - $0.0 > 1 ? $0 : nil } ?? (last, first)
         (low, width) = (first, end - first)
         (otherLow, otherWidth) = (start, last - start)
     }
 
-    /// Sets of which each scalar has one byte each, in order. Nil when they differ in length, or
-    /// are too many to look at.
+    /// Returns one byte set for each byte position in the UTF-8 encodings of `set`. Returns nil if
+    /// the encodings differ in length or the set is too large.
     static func covering(_ set: ScalarSet) -> [ByteSet]? {
         guard set.count <= mostScalars else { return nil }
         let scalars = set.ranges.flatMap { Array($0) }.compactMap(Unicode.Scalar.init)
@@ -31,7 +32,7 @@ struct ByteSet: Hashable, Sendable {
 
     private static let mostScalars = 256
 
-    /// Covers both.
+    /// Returns a set that covers both sets.
     func union(_ other: ByteSet) -> ByteSet {
         let bytes = (0...UInt8.max).filter { contains($0) || other.contains($0) }
         return ByteSet(covering: bytes) ?? self
@@ -48,7 +49,7 @@ struct ByteSet: Hashable, Sendable {
         byte &- low <= width || byte &- otherLow <= otherWidth
     }
 
-    /// The share of its bytes among all bytes.
+    /// The estimated fraction of all bytes that belong to this set.
     var share: Double {
         (0...UInt8.max).reduce(0) { $0 + (contains($1) ? ByteFrequency.share(of: $1) : 0) }
     }

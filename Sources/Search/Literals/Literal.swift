@@ -1,5 +1,6 @@
-/// Bytes to look for. A byte of a document equals one of these when it does after `mask` is or-ed
-/// in: 0 compares exactly, 0x20 compares an ASCII letter in either case.
+/// A byte string to search for, optionally ASCII case-insensitive. A document byte matches
+/// `bytes[i]` if the two are equal after ORing `masks[i]` into it: mask 0 compares exactly, and
+/// 0x20 matches an ASCII letter in either case.
 struct Literal: Hashable, Sendable {
     var bytes: [UInt8]
     var masks: [UInt8]
@@ -10,14 +11,15 @@ struct Literal: Hashable, Sendable {
         Literal(bytes: left.bytes + right.bytes, masks: left.masks + right.masks)
     }
 
-    /// The literal as one set of bytes per position.
+    /// The literal as one byte set per position.
     var window: [ByteSet] {
         zip(bytes, masks).map { byte, mask in
             mask == 0 ? ByteSet(byte) : ByteSet(byte).union(ByteSet(byte & ~mask))
         }
     }
 
-    /// How rare its two rarest bytes are: twelve is half as common.
+    /// The summed rarity of the literal's two rarest bytes. An increase of 12 halves the expected
+    /// frequency.
     var rarity: Int {
         let ranks = zip(bytes, masks).map { byte, mask in
             ByteFrequency.rarity(of: byte) - (mask == 0 ? 0 : 6)
@@ -26,11 +28,12 @@ struct Literal: Hashable, Sendable {
     }
 }
 
-/// What every match of a pattern must contain, found without running it.
+/// Extracts from a pattern's syntax tree the literals that every match must contain, for use as a
+/// prefilter.
 struct RequiredLiterals {
-    /// The pattern matches exactly these, when they are few.
+    /// All literals that the pattern matches, or nil if there are too many or they are unknown.
     private(set) var exact: [Literal]?
-    /// Every match contains at least one of these.
+    /// The best list found so far of which every match contains at least one literal.
     private(set) var best: [Literal]?
 
     private static let longestList = LiteralScanner.mostLiterals
@@ -47,10 +50,11 @@ struct RequiredLiterals {
         }
     }
 
-    /// The better of the two lists; nil when matches need not contain anything worth looking for.
+    /// The better of `exact` and `best`, or nil if no useful literal is required.
     var required: [Literal]? { Self.better(exact, best) }
 
-    /// The bytes of a set of one to four scalars, an ASCII letter in both cases as one literal.
+    /// Converts a set of at most four scalars to literals. The two cases of an ASCII letter become
+    /// one literal.
     private static func literals(of set: ScalarSet) -> [Literal]? {
         guard set.count <= 4 else { return nil }
         let scalars = set.ranges.flatMap { Array($0) }
@@ -73,7 +77,7 @@ struct RequiredLiterals {
             } else {
                 best = Self.better(Self.better(best, run), part.required)
                 isWhole = false
-                // What could not be appended still begins a run of its own.
+                // A part that could not be appended starts a new run.
                 run = part.exact ?? [.empty]
             }
         }
@@ -115,7 +119,8 @@ struct RequiredLiterals {
         return joined.allSatisfy { $0.bytes.count <= longestLiteral } ? joined : nil
     }
 
-    /// Fewer and rarer is better; a list that holds the empty literal says nothing.
+    /// Returns the list with fewer and rarer literals. A list that contains the empty literal is
+    /// useless.
     private static func better(_ left: [Literal]?, _ right: [Literal]?) -> [Literal]? {
         guard let right, score(right) > 0 else { return left.flatMap { score($0) > 0 ? $0 : nil } }
         guard let left, score(left) >= score(right) else { return right }
@@ -131,7 +136,8 @@ struct RequiredLiterals {
 }
 
 extension Syntax {
-    /// The one literal that is all of the pattern, when there is one and no assertion.
+    /// The literal that the pattern is equivalent to, if it matches exactly one literal and has no
+    /// assertions.
     var wholeLiteral: Literal? {
         guard !hasLooks, let exact = RequiredLiterals(self).exact, exact.count == 1,
             !exact[0].bytes.isEmpty
@@ -139,7 +145,7 @@ extension Syntax {
         return exact[0]
     }
 
-    /// What is around a match takes part in deciding that it is one.
+    /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
     var hasLooks: Bool {
         switch self {
         case .empty, .scalars: false

@@ -1,9 +1,10 @@
-/// Finds the first of one to four literals, sixteen places at a time: the two rarest bytes of a
-/// literal are compared where they would be, and only places where both agree are looked at.
+/// Finds the leftmost occurrence of one to four literals with SIMD. It compares each literal's two
+/// rarest bytes at 16 offsets at a time, and verifies only the offsets where both match.
 struct LiteralScanner: Sendable {
     static let mostLiterals = 4
 
-    /// Where the two rarest bytes of a literal are and what they are: nothing to retain.
+    /// The offsets and values of a literal's two rarest bytes. A probe holds no references, so the
+    /// scan loop needs no reference counting.
     private struct Probe: Sendable {
         var first: Int
         var second: Int
@@ -11,8 +12,8 @@ struct LiteralScanner: Sendable {
         var secondByte: UInt8
         var firstMask: UInt8
         var secondMask: UInt8
-        /// The first sixteen bytes with their masks, and which of them there are: most literals
-        /// are compared whole with one instruction.
+        /// The literal's first 16 bytes, their masks, and the lanes in use. Most literals can be
+        /// verified with one vector comparison.
         var head: SIMD16<UInt8> = .zero
         var headMasks: SIMD16<UInt8> = .zero
         var headLanes: SIMD16<UInt8> = .zero
@@ -37,7 +38,8 @@ struct LiteralScanner: Sendable {
             }
         }
 
-        /// Whether the first sixteen bytes are at `index`, with sixteen bytes to read there.
+        /// Returns whether the literal's first 16 bytes match at `index`. The buffer must have 16
+        /// readable bytes there.
         @inline(__always)
         func hasHead(_ bytes: UnsafeRawBufferPointer, at index: Int) -> Bool {
             let difference = unsafe ((bytes.block(at: index) | headMasks) ^ head) & headLanes
@@ -45,7 +47,7 @@ struct LiteralScanner: Sendable {
             return words.x | words.y == 0
         }
 
-        /// Letters of either case match, so bytes have to be masked.
+        /// Whether either probe byte is case-insensitive and must be masked.
         var folds: Bool { firstMask | secondMask != 0 }
 
         @inline(__always)
@@ -66,26 +68,27 @@ struct LiteralScanner: Sendable {
     private let literals: [Literal]
     private let probes: [Probe]
     private let shortest: Int
-    /// Bytes of the longest one.
+    /// The length in bytes of the longest literal.
     let reach: Int
 
-    /// Literals of at least one byte.
+    /// Creates a scanner for one to four non-empty literals.
     init(_ literals: [Literal]) {
-        precondition((1...Self.mostLiterals).contains(literals.count), "\(literals.count) literals")
+        precondition((1...Self.mostLiterals).contains(literals.count), "unsupported number of literals: \(literals.count)")
         self.literals = literals
         probes = literals.map(Probe.init)
         shortest = literals.map(\.bytes.count).min() ?? 1
         reach = literals.map(\.bytes.count).max() ?? 1
     }
 
-    /// The leftmost place in `start..<end` where a literal lies whole.
+    /// Returns the leftmost offset at which a literal lies entirely within `start..<end`.
     func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
         probes.count == 1
             ? unsafe first(probes[0], in: bytes, from: start, to: end)
             : unsafe firstOfMany(in: bytes, from: start, to: end)
     }
 
-    /// How many lines of `start...` hold the literal, up to a limit. For one literal.
+    /// Counts the lines from `start` that contain the literal, up to `limit`. The scanner must have
+    /// exactly one literal.
     func lines(in bytes: UnsafeRawBufferPointer, from start: Int, upTo limit: Int) -> Int {
         let probe = probes[0]
         var index = start
@@ -204,11 +207,11 @@ struct LiteralScanner: Sendable {
         return nil
     }
 
-    /// The next sixteen places among which some probe sees its two bytes.
+    /// Returns the start of the next 16 offsets at which any probe matches.
     private func nextBlock(
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
     ) -> Int? {
-        // Fewer than four literals look for one of them twice: no count to test in the loop.
+        // With two literals, the second is probed twice, which saves a branch in the loop.
         let (one, two) = (probes[0], probes[1])
         let (three, four) = (probes[min(2, probes.count - 1)], probes[probes.count - 1])
         var index = start

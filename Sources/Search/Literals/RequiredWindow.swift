@@ -1,12 +1,12 @@
-/// Neighbouring bytes that every match must contain, each out of a small set: what there is to
-/// look for when a pattern has no literal, such as `[0-9]{3}-[0-9]{4}`.
+/// Extracts a sequence of small byte sets that every match must contain at consecutive offsets. It
+/// serves as the prefilter for patterns without a useful literal, such as `[0-9]{3}-[0-9]{4}`.
 struct RequiredWindow {
-    /// The pattern matches nothing but such bytes.
+    /// A sequence that covers every match from its first byte to its last, if there is one.
     private var exact: [ByteSet]?
-    /// Every match begins, and ends, with such bytes.
+    /// Every match starts with `prefix` and ends with `suffix`.
     private var prefix: [ByteSet] = []
     private var suffix: [ByteSet] = []
-    /// Every match contains such bytes.
+    /// The most selective sequence that every match contains.
     private(set) var best: [ByteSet] = []
 
     private static let longest = 16
@@ -49,7 +49,8 @@ struct RequiredWindow {
         if isWhole { setExact(run) }
     }
 
-    /// Branches of equal length have one window.
+    /// Merges the branches of an alternation offset by offset, if all are exact and of equal
+    /// length.
     private mutating func unite(_ parts: [RequiredWindow]) {
         let wholes = parts.compactMap(\.exact)
         guard wholes.count == parts.count, let first = wholes.first,

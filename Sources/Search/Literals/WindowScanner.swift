@@ -1,4 +1,5 @@
-/// Finds places where three bytes of a window are in their sets, sixteen places at a time.
+/// A SIMD prefilter for a sequence of byte sets. It probes three of the sets at 16 offsets at a
+/// time, and then checks each candidate against the entire sequence.
 struct WindowScanner: Sendable {
     private struct Probe: Sendable {
         var offset: Int
@@ -7,18 +8,19 @@ struct WindowScanner: Sendable {
 
     private let probes: (Probe, Probe, Probe)
     private let isOneRangeEach: Bool
-    /// Bytes from the start of a window to the end of its last probe.
+    /// The number of bytes from the start of the sequence through its last probe.
     let reach: Int
-    /// The whole window, to look at a candidate with one comparison. Lanes behind it hold all.
+    /// The ranges of the entire sequence, for checking a candidate with one vector comparison.
+    /// Lanes past its end accept every byte.
     private var lows = SIMD16<UInt8>.zero
     private var widths = SIMD16<UInt8>(repeating: 255)
     private var otherLows = SIMD16<UInt8>.zero
     private var otherWidths = SIMD16<UInt8>(repeating: 255)
 
-    /// Above this share of places the automaton alone is faster.
+    /// If a larger fraction of offsets are candidates, the automaton alone is faster.
     private static let mostCandidates = 1.0 / 300
 
-    /// Nil when candidates would be too many.
+    /// Returns nil if the sequence would yield too many candidates.
     init?(_ window: [ByteSet]) {
         guard Self.rate(of: window) <= Self.mostCandidates else { return nil }
         let chosen = Self.chosen(of: window).map { Probe(offset: $0, set: window[$0]) }
@@ -31,13 +33,13 @@ struct WindowScanner: Sendable {
         }
     }
 
-    /// About how many places of common text would be candidates.
+    /// Estimates the fraction of offsets in typical text that pass the three probes.
     static func rate(of window: [ByteSet]) -> Double {
         window.isEmpty ? 1 : share(of: chosen(of: window).map { window[$0] })
     }
 
-    /// About how many places of common text hold such bytes. Bytes of one kind stand together, so
-    /// that a second one out of the same set says little.
+    /// Estimates the fraction of offsets in typical text at which the sequence matches. Similar
+    /// bytes tend to cluster, so a repeated set counts only as a factor of one half.
     static func share(of window: [ByteSet]) -> Double {
         var seen: Set<ByteSet> = []
         return window.reduce(1) { share, set in
@@ -45,7 +47,7 @@ struct WindowScanner: Sendable {
         }
     }
 
-    /// Up to three offsets: those of the rarest sets that differ, then those furthest back.
+    /// Chooses up to three offsets to probe: those of the rarest distinct sets, then the last ones.
     private static func chosen(of window: [ByteSet]) -> [Int] {
         var seen: Set<ByteSet> = []
         let ranks = window.indices.map { offset in
@@ -55,8 +57,8 @@ struct WindowScanner: Sendable {
         return ranks.sorted { $0 < $1 }.prefix(3).map { -$0.offset }
     }
 
-    /// The first place in `start..<end` where the window's bytes are, or might be when less than
-    /// sixteen bytes are left.
+    /// Returns the first offset in `start..<end` at which the sequence matches. Within the last 16
+    /// bytes of the buffer only the probes are checked, so false positives are possible.
     func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
         var index = start
         while let place = unsafe candidate(in: bytes, from: index, to: end) {

@@ -1,17 +1,20 @@
-/// Reads a line from its end to its start, and tells for each place which positions can take the
-/// scalar there and go on to a whole match. Whoever then walks forwards takes no step in vain.
+/// A lazy DFA that reads a line backwards and computes, for each offset, the NFA positions that can
+/// consume the scalar there and still reach a match. A forward pass can then follow a match without
+/// backtracking.
 ///
-/// A state is such a set and the side that its scalar is on, made when it is first needed. The
-/// cache has a bound: what is made when it is full holds for one piece of text only.
+/// States are built on demand and the cache is bounded. States built while the cache is full are
+/// valid only for the current window of text.
 struct BackwardDFA: Sendable {
+    /// A set of NFA positions and the kind of the character at the same offset.
     struct State: Hashable, Sendable {
-        /// Positions that take the scalar at this place and can complete a match.
+        /// The positions that consume the scalar at this offset and can complete a match.
         var positions: [UInt64]
-        /// What begins at this place.
+        /// The kind of the character that starts at this offset.
         var side: Side
     }
 
-    /// Places inside of scalars, where nothing begins; in the table, what is not known yet.
+    /// The state ID of offsets inside a multi-byte scalar. In the transition table it marks a
+    /// transition not yet computed.
     static let none: UInt32 = 0
 
     private static let cacheLimit = 4 << 20
@@ -21,13 +24,14 @@ struct BackwardDFA: Sendable {
     private let stride: Int
     private var table: [UInt32] = []
     private var known: [State: UInt32] = [:]
-    /// The positions of all states, one behind the other, and their sides as bits.
+    /// The position sets of all states, concatenated. `kinds` holds each state's character kind as
+    /// a bit.
     private var positions: [UInt64] = []
     private(set) var sides: [UInt8] = []
-    /// Per state, a bit for each side behind which a match can begin.
+    /// For each state, one bit for each kind of preceding character after which a match can start.
     private(set) var beginnings: [UInt8] = []
     private var behind: [UInt64]
-    /// States made so far, for tests of the bounds.
+    /// The number of states built so far, for tests of the complexity bounds.
     private(set) var work = 0
 
     init(_ automaton: Automaton) {
@@ -38,12 +42,13 @@ struct BackwardDFA: Sendable {
         reset()
     }
 
-    /// Bytes of a line that are read at a time: fewer when sets are large.
+    /// The number of bytes of a line that are read at a time. It is smaller when position sets are
+    /// large.
     var pieceLength: Int { max(1 << 10, min(64 << 10, (1 << 20) / sets.words)) }
 
     var classes: ScalarClasses { sets.classes }
 
-    /// At the end of a line nothing can be taken.
+    /// The state at the end of a line, where no position can consume a scalar.
     var lineEnd: State {
         State(positions: Array(repeating: 0, count: sets.words), side: .edge)
     }
@@ -73,7 +78,8 @@ struct BackwardDFA: Sendable {
     private mutating func id(of state: State) -> UInt32 {
         if let id = known[state] { return id }
         let id = UInt32(sides.count)
-        // A state without a row finds its way anew each time.
+        // When the cache is full, the state gets no table row and its transitions are recomputed
+        // each time.
         if !isFull {
             known[state] = id
             table.append(contentsOf: repeatElement(Self.none, count: stride))
@@ -96,10 +102,11 @@ struct BackwardDFA: Sendable {
         return bits
     }
 
-    /// Puts the state of each place from `start` to `end` into `places`. Both lie between scalars,
-    /// and `last` is the state at `end`. False when it was told to stop.
+    /// Stores the state ID of each offset from `start` through `end` in `stateIDs`. Both offsets
+    /// must be scalar boundaries, and `last` is the state at `end`. Returns false if the search was
+    /// stopped.
     ///
-    /// Earlier places have no meaning afterwards.
+    /// The call invalidates the state IDs of earlier calls.
     mutating func read(
         _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ last: State,
         into places: inout [UInt32], _ pace: inout Pace

@@ -1,11 +1,12 @@
-/// A few spans of bytes to look for, sixteen bytes at a time.
+/// Finds the next byte that lies in one of up to three ranges, 16 bytes at a time. The lazy DFA
+/// uses it to skip bytes that cannot start a match.
 struct ByteSpans: Sendable {
     private var lows: SIMD4<UInt8> = .zero
     private var widths: SIMD4<UInt8> = .zero
     private var count = 0
 
-    /// Nil when the bytes are common in text or form more than three spans: then looking for them
-    /// is slower than walking on.
+    /// Returns nil if the bytes are common in text or form more than three ranges, because running
+    /// the DFA is then faster.
     init?(_ isMember: [Bool]) {
         var share = 0.0
         for byte in 0..<256 where isMember[byte] {
@@ -25,7 +26,7 @@ struct ByteSpans: Sendable {
         }
     }
 
-    /// The first member in `start..<end`, or `end`.
+    /// Returns the offset of the first byte in `start..<end` that lies in a range, or `end`.
     func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int {
         var index = start
         while index + 16 <= end {

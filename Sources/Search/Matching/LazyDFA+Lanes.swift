@@ -1,15 +1,15 @@
-/// Four parts of a text at a time: one look-up waits for the one before it, and four that do not
-/// wait for one another take about as long as one.
+/// Runs the DFA over four parts of a text, called lanes, in one interleaved loop. Each table lookup
+/// depends on the previous one, so four independent lookups take about as long as one.
 extension LazyDFA {
-    /// Below this a text is not worth dividing.
+    /// The minimum text size in bytes that is worth splitting into lanes.
     static let leastForLanes = 1024
-    /// So much of a text is divided at a time: what is found comes out in order, and nobody who
-    /// wants a few lines waits for all.
+    /// The number of bytes split into lanes at a time. Matches are returned in order, so this
+    /// bounds the delay for a caller that needs only a few lines.
     static let mostForLanes = 128 << 10
 
-    /// Appends a byte of each line in `start..<end` that matches, in order; `start` begins a line
-    /// and `end` ends one or the text. False when the states are too many: then what was appended
-    /// is not all, and neither is it when it was told to stop.
+    /// Appends one offset in each matching line of `start..<end`, in order. `start` must be a line
+    /// start, and `end` the end of a line or of the text. Returns false if the DFA gave up. The
+    /// offsets are incomplete in that case, and also if the search was stopped.
     mutating func appendMatches(
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, places: inout [Int],
         _ pace: inout Pace
@@ -21,7 +21,7 @@ extension LazyDFA {
         while unsafe runTogether(bytes, &lanes) {
             for lane in 0..<4 {
                 guard unsafe step(&lanes, lane, bytes, &found) else { return false }
-                // Other lanes hold states that a flush made meaningless.
+                // A cache flush invalidates the states of the other lanes.
                 if work.flushes != epoch { break }
             }
             if work.flushes != epoch { break }
@@ -42,7 +42,7 @@ extension LazyDFA {
         return true
     }
 
-    /// The rest of one lane.
+    /// Searches the rest of one lane on its own. Returns false if the DFA gave up.
     private mutating func finish(
         _ bytes: UnsafeRawBufferPointer, from start: Int, _ first: UInt32, to end: Int,
         _ places: inout [Int], _ pace: inout Pace
@@ -61,8 +61,8 @@ extension LazyDFA {
         }
     }
 
-    /// Up to four bytes of one lane, making states where they are missing. False when there are
-    /// too many.
+    /// Advances one lane by up to four bytes, building missing states. Returns false if the DFA
+    /// gave up.
     private mutating func step(
         _ lanes: inout Lanes, _ lane: Int, _ bytes: UnsafeRawBufferPointer, _ found: inout [[Int]]
     ) -> Bool {
@@ -94,8 +94,8 @@ extension LazyDFA {
         return true
     }
 
-    /// Moves all lanes on, four bytes at a time. True when some lane meets a special state within
-    /// its next four bytes, false when some lane has less than four left.
+    /// Advances all lanes, four bytes at a time. Returns true if a lane reaches an unknown or match
+    /// state within its next four bytes, and false if a lane has too few bytes left.
     private mutating func runTogether(
         _ bytes: UnsafeRawBufferPointer, _ lanes: inout Lanes
     ) -> Bool {
@@ -137,13 +137,13 @@ extension LazyDFA {
     }
 }
 
-/// Where the lanes of one text are.
+/// The current offset, end offset and DFA state of each of the four lanes.
 private struct Lanes {
     var index: SIMD4<Int>
     var end: SIMD4<Int>
     var state: SIMD4<Int>
 
-    /// Four parts of about the same length, each of whole lines.
+    /// Splits a text at line boundaries into four parts of about equal length.
     init(_ bytes: UnsafeRawBufferPointer, from start: Int, to limit: Int, state first: UInt32) {
         index = SIMD4(repeating: start)
         end = SIMD4(repeating: limit)
@@ -156,8 +156,8 @@ private struct Lanes {
         }
     }
 
-    /// How often every lane can take four bytes more. A byte is left, so that whoever takes the
-    /// last one looks at what its end proves as well.
+    /// The number of four-byte steps that all lanes can still take. At least one byte is left for
+    /// `finish`, which also handles the end of the line.
     var rounds: Int { max(0, ((end &- index).min() - 1) / 4) }
 
     func pointers(_ bytes: UnsafeRawBufferPointer) -> LanePointers {
@@ -169,7 +169,7 @@ private struct Lanes {
     }
 }
 
-/// The rest of the text from each lane's place. Valid while the text is.
+/// The remaining text from each lane's current offset. Valid only as long as the text.
 @unsafe private struct LanePointers {
     var first: UnsafeRawBufferPointer
     var second: UnsafeRawBufferPointer

@@ -1,25 +1,27 @@
-/// Finds lines that match with one table look-up per byte. States are made when they are first
-/// needed; the cache has a bound, and a pattern that keeps overflowing it is given up, for the
-/// simulation to finish in linear time.
+/// A lazy DFA, as in RE2, that finds matching lines with one table lookup per byte. States are
+/// built on demand in a bounded cache. If a pattern keeps overflowing the cache, the DFA gives up
+/// and `BitParallelNFA` finishes the search in linear time.
 ///
-/// A state is the set of (position, row of the byte graph) that are under way. Beginning anew at
-/// every byte is in every state, so it is not stored. A line feed ends the line and leads to the
-/// first state, so that a whole document is one loop.
+/// A DFA state is a set of active NFA states, each a pair of a position and a `UTF8Automaton` row.
+/// The search is unanchored, so the start states belong to every DFA state and are not stored. A
+/// line feed leads to the line-start state, so one loop covers an entire document.
 struct LazyDFA: Sendable {
-    /// How a scan ended.
+    /// The result of a DFA search.
     enum Outcome: Equatable {
         case none
-        /// The byte that proves the match lies on its line, or is the line feed that ends it.
+        /// The offset of the byte that confirmed a match: a byte of the matching line, or its line
+        /// feed.
         case match(Int)
-        /// Too many states: nothing is known from the line of this byte on.
+        /// The DFA built too many states. The text from the line that contains this offset is not
+        /// searched.
         case gaveUp(Int)
     }
 
-    /// Work that was done, for tests of the bounds and for metrics.
+    /// Work counters, for metrics and for tests of the complexity bounds.
     struct Work: Hashable, Sendable {
         var states = 0
         var flushes = 0
-        /// Elements and steps between them looked at while making states.
+        /// The number of NFA states and transitions visited while building DFA states.
         var elements = 0
         var bytes = 0
     }
@@ -29,14 +31,15 @@ struct LazyDFA: Sendable {
 
     private(set) var builder: StateBuilder
     private let stride: Int
-    /// Targets as offsets into the table. Rows 0 and 1 lead to themselves: a loop may run on for
-    /// some bytes and look afterwards.
+    /// The transition table. State IDs are premultiplied offsets into it. Rows 0 (unknown) and 1
+    /// (match) loop to themselves, so an unrolled loop needs to check for them only at its end.
     private(set) var table: [UInt32] = []
     private var sets: [[UInt32]] = []
     private var known: [[UInt32]: UInt32] = [:]
     private var setBytes = 0
     private(set) var lineStart: UInt32 = 0
-    /// The state with nothing under way, and the bytes that lead out of it when they are few.
+    /// The state with no partial match in progress. `accelerator` finds the bytes that leave it, if
+    /// they are few.
     private(set) var idle: UInt32 = 0
     let leaving: ByteSpans?
     private(set) var work = Work()
@@ -75,15 +78,15 @@ struct LazyDFA: Sendable {
         return offset
     }
 
-    /// The first match in `start..<end`, where `start` begins a line and `end` is the end of the
-    /// text or of a line. None when it was told to stop.
+    /// Finds the first match in `start..<end`. `start` must be a line start, and `end` the end of a
+    /// line or of the text. Returns `.none` if the search was stopped.
     mutating func firstMatch(
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ pace: inout Pace
     ) -> Outcome {
         unsafe firstMatch(in: bytes, from: start, state: lineStart, to: end, &pace)
     }
 
-    /// Finds the first match from the middle of a line, in the state that its beginning led to.
+    /// Finds the first match starting in the middle of a line, from the state reached at `start`.
     mutating func firstMatch(
         in bytes: UnsafeRawBufferPointer, from start: Int, state: UInt32, to end: Int,
         _ pace: inout Pace
@@ -114,8 +117,8 @@ struct LazyDFA: Sendable {
         }
     }
 
-    /// Follows known states from `index` to a byte whose target is special, which it returns, or to
-    /// `end`.
+    /// Follows cached transitions from `index` until `end` or until a byte leads to the unknown or
+    /// match state, which it returns.
     private func run(
         _ bytes: UnsafeRawBufferPointer, _ index: inout Int, _ end: Int, _ current: inout UInt32
     ) -> UInt32 {
@@ -154,7 +157,8 @@ struct LazyDFA: Sendable {
         }
     }
 
-    /// Makes the target of a state, or gives up.
+    /// Computes and caches the transition from `state` on `byte`, flushing the cache if it is full.
+    /// Returns nil if the DFA gives up.
     mutating func target(of state: UInt32, _ byte: UInt8) -> UInt32? {
         guard !hasGivenUp else { return nil }
         let set = sets[Int(state) / stride]
@@ -179,7 +183,7 @@ struct LazyDFA: Sendable {
         return offset
     }
 
-    /// What making states took since this was last asked.
+    /// Returns the work spent building states since the last call.
     mutating func elementsToCharge() -> Int {
         defer { charged = work.elements }
         return work.elements - charged
@@ -187,7 +191,8 @@ struct LazyDFA: Sendable {
 
     mutating func count(bytes: Int) { work.bytes += bytes }
 
-    /// States are made about as fast as bytes are read, so the simulation is faster.
+    /// Whether states are built so often, relative to the bytes searched, that the NFA simulation
+    /// would be faster.
     private var isThrashing: Bool {
         (work.states > 2000 && work.states * 64 > work.bytes)
             || (work.elements > 1 << 22 && work.elements > 8 * work.bytes)

@@ -1,7 +1,8 @@
-/// The simulation of a pattern with at most 64 positions: sets are single words.
+/// The bit-parallel NFA simulation for patterns with at most 64 positions, whose position sets fit
+/// in one machine word.
 struct NarrowSimulation: Sendable {
     struct Shift: Sendable {
-        /// Negative towards earlier positions.
+        /// The shift in positions. Negative values lead to earlier positions.
         var distance: Int
         var sources: UInt64
     }
@@ -11,7 +12,8 @@ struct NarrowSimulation: Sendable {
         var targets: UInt64
     }
 
-    /// As in `Simulation`: per class, then per side in the order of `Side`.
+    /// The masks of `PositionMasks` as single words. `classMasks` is indexed by scalar class, and
+    /// the next three by `CharacterKind`.
     private let waiting: [UInt64]
     private let entries: SIMD4<UInt64>
     private let accepting: SIMD4<UInt64>
@@ -32,7 +34,7 @@ struct NarrowSimulation: Sendable {
         jumpSources = jumps.reduce(0) { $0 | $1.sources }
     }
 
-    /// Whether the line matches, and how many scalars were read to know.
+    /// Returns whether the line matches, and the number of scalars read.
     func matches(
         _ bytes: UnsafeRawBufferPointer, _ classes: ScalarClasses, from start: Int, to end: Int,
         _ pace: inout Pace

@@ -1,21 +1,21 @@
-/// Counts work and asks now and then whether to go on, so that a search can be stopped inside of
-/// one document. Whoever is told to stop answers at once that there is nothing, and the answer is
-/// thrown away as a whole.
+/// Counts work and periodically polls a callback, so that a search can be cancelled in the middle
+/// of a document. A stopped matcher immediately reports no match, and the caller discards the
+/// entire result.
 ///
-/// Unchecked, because the question belongs to the caller of one search and is forgotten when that
-/// returns: it never travels to another thread.
+/// `@unchecked Sendable` is safe because the callback is set only for the duration of one search
+/// call and never crosses threads.
 struct Pace: @unchecked Sendable {
-    /// About as much work as reading so many bytes with a table.
+    /// The work between polls. One unit is about the cost of one byte in the DFA.
     static let stride = 64 << 10
 
-    /// Whether the search is over.
+    /// The callback that returns true to stop the search.
     var isOver: (() -> Bool)? {
         didSet { isStopped = false }
     }
     private(set) var isStopped = false
     private var left = Self.stride
 
-    /// False when the search is over.
+    /// Accounts for `work` and returns false if the search must stop.
     @inline(__always)
     mutating func goesOn(after work: Int) -> Bool {
         left &-= work

@@ -1,14 +1,15 @@
-/// What an automaton says of its positions, as sets with a bit for each.
+/// The bit masks of a Glushkov NFA for bit-parallel matching, with one bit per position.
 struct PositionSets: Sendable {
     let classes: ScalarClasses
-    /// Words of one set.
+    /// The number of 64-bit words in one mask.
     let words: Int
-    /// Per class, the positions that wait for it.
+    /// For each scalar class, the positions that consume it.
     private(set) var waiting: [UInt64]
-    /// Per side, the positions that entries lead to, and what may follow an empty match there.
+    /// For each kind of preceding character, the positions at which a match can start.
+    /// `emptyMatches` holds the kinds that may follow an empty match there.
     private(set) var entries: [[UInt64]] = []
     private(set) var emptyMatches: [Sides] = []
-    /// Per side, the positions after whose scalar the match is complete when that side follows.
+    /// For each kind of following character, the positions that complete a match.
     private(set) var accepting: [[UInt64]]
 
     init(_ automaton: Automaton) {
@@ -55,7 +56,7 @@ struct PositionSets: Sendable {
 }
 
 extension [UInt64] {
-    /// As a set of bits.
+    /// Sets a bit, treating the array as a bit set.
     mutating func insert(_ bit: Int) { self[bit / 64] |= 1 << UInt64(bit % 64) }
 
     func contains(bit: Int) -> Bool { self[bit / 64] >> UInt64(bit % 64) & 1 == 1 }

@@ -1,25 +1,27 @@
-/// Steps from all positions of a set at once.
+/// Applies the transitions of a Glushkov NFA to all positions of a bit set at once.
 ///
-/// Most lead a fixed number of positions onwards, so they are shifts of the whole set. What is left
-/// are jumps, each with its targets. Where parts of a pattern may be skipped, one position leads to
-/// all that the next one does and more; then the jump of the first one is enough.
+/// Most transitions move by a fixed number of positions and are applied as masked shifts of the
+/// set. The rest are jumps with explicit target sets. With optional subpatterns, one position's
+/// targets often include all targets of the next, so only the first position's jump is applied.
 struct PositionSteps: Sendable {
+    /// The transitions that move by the same distance.
     struct Shift: Sendable {
-        /// Negative towards earlier positions.
+        /// The shift in positions. Negative values lead to earlier positions.
         var distance: Int
         var sources: [UInt64]
     }
 
-    /// Some bits of a set.
+    /// One non-zero word of a sparse bit set.
     struct Part: Hashable, Sendable {
         var word: Int
         var bits: UInt64
     }
 
+    /// The transitions that share one explicit set of targets.
     struct Jump: Sendable {
         var sources: [Part]
         var targets: [Part]
-        /// Positions that lead nowhere else, its own sources among them.
+        /// The positions whose jump targets are a subset of `targets`, including `sources`.
         var covered: [Part]
     }
 
@@ -31,10 +33,10 @@ struct PositionSteps: Sendable {
     private var jumpOfPosition: [Int32]
     private var firing: [UInt64]
 
-    /// Above this many jumps none is compared with the others.
+    /// With more jumps than this, the quadratic search for covered jumps is skipped.
     private static let mostCompared = 1024
 
-    /// Backward, each position leads to those that lead to it.
+    /// Builds the transitions of `automaton`, reversed if `isReverse` is set.
     init(_ automaton: Automaton, words: Int, isBackward: Bool = false) {
         self.words = words
         self.isBackward = isBackward
@@ -55,7 +57,8 @@ struct PositionSteps: Sendable {
         addJumps(targets)
     }
 
-    /// The four distances that most steps share.
+    /// Turns the four most common transition distances into shifts and removes those transitions
+    /// from `targets`.
     private mutating func addShifts(_ targets: inout [[Int]]) {
         var counts: [Int: Int] = [:]
         for (position, targets) in targets.enumerated() {
@@ -97,7 +100,8 @@ struct PositionSteps: Sendable {
         }
     }
 
-    /// Sources of jumps that lead nowhere else than this one.
+    /// Adds to `covered` the sources of all jumps whose targets are a subset of this jump's
+    /// targets.
     private func addCovered(by index: Int, _ sources: [[UInt64]], to covered: inout [UInt64]) {
         var reached = Array(repeating: UInt64(0), count: words)
         for part in jumps[index].targets { reached[part.word] = part.bits }
@@ -122,7 +126,7 @@ struct PositionSteps: Sendable {
         return parts
     }
 
-    /// Adds what `current` leads to, and returns how much work that was.
+    /// Adds the successors of `current` to `following`, and returns the work done.
     mutating func add(from current: [UInt64], to following: inout [UInt64]) -> Int {
         unsafe current.withUnsafeBufferPointer { current in
             unsafe following.withUnsafeMutableBufferPointer { following in
@@ -136,7 +140,8 @@ struct PositionSteps: Sendable {
         var work = 0
         for word in 0..<words { firing[word] = current[word] & jumpSources[word] }
         for step in 0..<words {
-            // The longest jumps come first: those of the first positions, or backward of the last.
+            // Apply the widest jumps first: those of the first positions, or of the last ones in
+            // reverse.
             let word = isBackward ? words - 1 - step : step
             while firing[word] != 0 {
                 let bit =

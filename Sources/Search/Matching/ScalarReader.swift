@@ -1,13 +1,14 @@
-/// Which sets of an automaton a scalar belongs to, as one small number, and what side it is.
+/// Partitions Unicode scalars into equivalence classes. Scalars in one class belong to the same
+/// sets of an automaton and have the same `CharacterKind`.
 struct ScalarClasses: Sendable {
-    /// Belongs to no set: broken bytes and the end of the line.
+    /// The class that belongs to no set, used for invalid UTF-8 and the end of the line.
     static let none = 0
 
-    /// Where the class changes, ascending, from scalar 0 on; and the class from there.
+    /// The first scalar of each interval, ascending from 0. `classes` holds each interval's class.
     private var bounds: [UInt32] = []
     private var classes: [UInt16] = []
     private var ascii: [UInt16] = []
-    /// For each class the indexes of the sets that hold it.
+    /// For each class, the indexes of the automaton's sets that contain it.
     private(set) var members: [[Int]] = [[]]
     private var sides: [Side] = [.other]
 
@@ -64,15 +65,15 @@ struct ScalarClasses: Sendable {
         return low
     }
 
-    /// One scalar of a line, or a byte of none.
+    /// The class, kind and length of one decoded scalar, or of one byte of invalid UTF-8.
     struct Unit {
         var scalarClass: Int
         var side: Side
-        /// In bytes; 0 at the end of the line.
+        /// The length in bytes, or 0 at the start or end of the line.
         var length: Int
     }
 
-    /// What begins at `index` of a line that ends at `end`.
+    /// Decodes and classifies the scalar that starts at `index`, in a line that ends at `end`.
     @inline(__always)
     func unit(in bytes: UnsafeRawBufferPointer, at index: Int, end: Int) -> Unit {
         guard index < end else { return Unit(scalarClass: Self.none, side: .edge, length: 0) }
@@ -87,7 +88,7 @@ struct ScalarClasses: Sendable {
         return Unit(scalarClass: scalarClass, side: sides[scalarClass], length: length)
     }
 
-    /// What ends at `index` of a line that begins at `start`.
+    /// Decodes and classifies the scalar that ends at `index`, in a line that starts at `start`.
     @inline(__always)
     func unit(in bytes: UnsafeRawBufferPointer, endingAt index: Int, start: Int) -> Unit {
         guard index > start else { return Unit(scalarClass: Self.none, side: .edge, length: 0) }
@@ -104,9 +105,10 @@ struct ScalarClasses: Sendable {
     }
 }
 
-/// Strict UTF-8: no overlong forms, no surrogates, nothing above U+10FFFF.
+/// A strict UTF-8 decoder that rejects overlong encodings, surrogates and values above U+10FFFF.
 enum UTF8Reader {
-    /// A place between scalars of a line: `index`, or where the scalar around it begins.
+    /// Returns `index` if it is a scalar boundary, and otherwise the start of the scalar that
+    /// contains it.
     static func boundary(
         in bytes: UnsafeRawBufferPointer, near index: Int, line: Range<Int>
     ) -> Int {

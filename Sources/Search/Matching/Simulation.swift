@@ -1,13 +1,13 @@
-/// Every position of the automaton as one bit, one step per scalar: linear time whatever the
-/// pattern, and the fallback for patterns whose states are too many for the cache.
+/// Simulates the Glushkov NFA with one bit per position and one step per scalar. It takes linear
+/// time for any pattern and is the fallback when the lazy DFA gives up.
 struct Simulation: Sendable {
     private let sets: PositionSets
     private var steps: PositionSteps
-    /// A simulation in one machine word, when all positions fit into it.
+    /// The faster variant that is used when all positions fit in one machine word.
     private let narrow: NarrowSimulation?
     private var current: [UInt64]
     private var following: [UInt64]
-    /// Scalars that were read, for tests of the bounds.
+    /// The number of scalars read, for tests of the complexity bounds.
     private(set) var scalars = 0
 
     init(_ automaton: Automaton) {
@@ -18,7 +18,8 @@ struct Simulation: Sendable {
         narrow = sets.words == 1 ? NarrowSimulation(sets, steps) : nil
     }
 
-    /// True when the line `start..<end` matches; of no meaning when it was told to stop.
+    /// Returns whether the line `start..<end` matches. The result is meaningless if the search was
+    /// stopped.
     mutating func matches(
         _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ pace: inout Pace
     ) -> Bool {

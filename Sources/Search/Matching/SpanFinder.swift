@@ -1,22 +1,25 @@
-/// Where in a line the matches are: leftmost first, preferring the first alternative, as ripgrep
-/// reports them. Runs only on lines that are returned.
+/// Finds the byte ranges of the matches in a line, with leftmost-first semantics as in ripgrep. It
+/// runs only on lines that are returned.
 ///
-/// The line is read backwards first, so that every place tells what can still become a match
-/// there. Then each match is walked once, taking the first step that leads to its end. That is
-/// linear in the line, however many matches it has and however far some of them might have gone.
+/// A reverse DFA pass first records, for each offset, the NFA positions that can still reach a
+/// match. A forward pass then follows each match once, always taking the highest-priority viable
+/// transition. The time is linear in the line, regardless of the number of matches and of how far
+/// failed alternatives would extend.
 struct SpanFinder: Sendable {
+    /// A part of a long line that the reverse DFA reads in one call.
     private struct Piece {
         var range: Range<Int>
-        /// At its end.
+        /// The reverse DFA's state at the end of `range`.
         var state: BackwardDFA.State
     }
 
     private let automaton: Automaton
     private var states: BackwardDFA
-    /// The piece of the line that was read last, and the states at its places, its end included.
+    /// The range of the line that was read last. `stateIDs` holds the state at each of its offsets,
+    /// including its end.
     private var piece = 0..<0
     private var places: [UInt32] = []
-    /// What follows it, the next one last.
+    /// The windows after the current one, as a stack with the next window on top.
     private var rest: [Piece] = []
 
     init(_ automaton: Automaton) {
@@ -24,8 +27,8 @@ struct SpanFinder: Sendable {
         states = BackwardDFA(automaton)
     }
 
-    /// The matches of the line `start..<end`, relative to its start; of no meaning when it was told
-    /// to stop.
+    /// Returns the match ranges in the line `start..<end`, relative to `start`. The result is
+    /// meaningless if the search was stopped.
     mutating func spans(
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ pace: inout Pace
     ) -> [Range<Int>] {
@@ -36,14 +39,15 @@ struct SpanFinder: Sendable {
             let match = unsafe next(in: bytes, from: index, line: start..<end, &pace)
         {
             index = match.isEmpty ? match.upperBound + 1 : match.upperBound
-            // An empty match right behind another one is part of it.
+            // Skip an empty match that directly follows another match.
             if match.isEmpty, spans.last?.upperBound == match.lowerBound - start { continue }
             spans.append(match.lowerBound - start..<match.upperBound - start)
         }
         return spans
     }
 
-    /// Piece by piece from the end, so that the first one is at hand when it is done.
+    /// Runs the reverse DFA over the line one window at a time, from the end, which leaves the
+    /// first window loaded.
     private mutating func readBackwards(
         _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ pace: inout Pace
     ) -> Bool {
@@ -73,8 +77,8 @@ struct SpanFinder: Sendable {
             bytes, from: piece.lowerBound, to: piece.upperBound, next.state, into: &places, &pace)
     }
 
-    /// Reads the next piece when `index` is at the end of this one. False at the end of the line,
-    /// and when it was told to stop.
+    /// Loads the next window if `index` is at the end of the current one. Returns false at the end
+    /// of the line or if the search was stopped.
     private mutating func goesOn(
         at index: Int, of bytes: UnsafeRawBufferPointer, _ pace: inout Pace
     ) -> Bool {
@@ -83,7 +87,7 @@ struct SpanFinder: Sendable {
         return unsafe read(next, of: bytes, &pace)
     }
 
-    /// The first match that begins at or behind `start`.
+    /// Returns the first match that starts at or after `start`.
     private mutating func next(
         in bytes: UnsafeRawBufferPointer, from start: Int, line: Range<Int>, _ pace: inout Pace
     ) -> Range<Int>? {
@@ -91,7 +95,8 @@ struct SpanFinder: Sendable {
         if index > piece.upperBound {
             guard unsafe goesOn(at: piece.upperBound, of: bytes, &pace) else { return nil }
         }
-        // Behind an empty match there may be another one inside of a scalar.
+        // After an empty match the search resumes one byte later, so another empty match may lie
+        // inside a scalar.
         while index < piece.upperBound, places[index - piece.lowerBound] == BackwardDFA.none {
             if isEmptyMatch(after: .broken, before: .broken) { return index..<index }
             index += 1
@@ -111,8 +116,8 @@ struct SpanFinder: Sendable {
         }
     }
 
-    /// Moves to the next place of this piece where a match begins. False when there is none: then
-    /// `index` is its end. `before` is the side of the scalar before it, as a bit.
+    /// Advances `index` to the next match start in the current window, or returns false with
+    /// `index` at the window's end. `before` tracks the kind of the preceding character, as a bit.
     private func beginning(from index: inout Int, _ before: inout UInt8) -> Bool {
         var place = index - piece.lowerBound
         defer { index = piece.lowerBound + place }
@@ -125,7 +130,8 @@ struct SpanFinder: Sendable {
         }
     }
 
-    /// The match that begins at `start`, each step the first that leads to its end.
+    /// Returns the match that starts at `start`, taking at each step the highest-priority
+    /// transition that can reach a match.
     private mutating func match(
         from start: Int, after before: Side, in bytes: UnsafeRawBufferPointer, _ pace: inout Pace
     ) -> Range<Int>? {
@@ -149,6 +155,6 @@ struct SpanFinder: Sendable {
                 return step.target
             }
         }
-        preconditionFailure("no way on from a place where a match can be completed")
+        preconditionFailure("no viable transition at an offset where the reverse DFA found a match")
     }
 }

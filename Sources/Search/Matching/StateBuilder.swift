@@ -1,25 +1,28 @@
-/// Computes one set of elements from another. An element is a position and the row of the byte
-/// graph that its scalar has reached: `position << 16 | row`.
+/// Computes the transitions of the lazy DFA by subset construction. An NFA state is a Glushkov
+/// position and the `UTF8Automaton` row reached within its scalar, packed as `position << 16 |
+/// row`.
 struct StateBuilder: Sendable {
     let graph: ByteGraph
-    /// What is under way at the start of a line, beside what always begins anew.
+    /// The NFA states that are active at the start of a line, in addition to `unanchoredStarts`.
     private(set) var lineStart: [UInt32] = []
     private let automaton: Automaton
-    /// Elements that begin at every byte.
+    /// The NFA states that are active at every byte, because a match may start anywhere.
     private var always: [UInt32] = []
-    /// Elements looked at and steps taken so far.
+    /// The number of NFA states and transitions visited so far.
     private(set) var work = 0
 
-    /// What is made of one set: its elements, and what the scalar before them was.
+    /// The set under construction. `previous` is the kind of the character that the current byte
+    /// completed.
     private var targets: [UInt32] = []
     private var previous = Side.broken
-    /// Watches for broken bytes to follow.
+    /// The `UTF8Automaton` row that detects invalid UTF-8 after the current byte.
     private var broken: UInt16 = 0
-    /// The set for which each position was last added.
+    /// For each position, the generation in which it was last added, to avoid duplicates.
     private var added: [Int]
     private var clock = 0
 
-    /// Positions that are none: behind a match, and those that watch the previous scalar.
+    /// Pseudo-positions: `accept` checks the character after a match, and the others classify the
+    /// preceding character.
     private static let accept: UInt32 = 0xffff
     private static let previousWord: UInt32 = 0xfffe
     private static let previousOther: UInt32 = 0xfffd
@@ -34,7 +37,8 @@ struct StateBuilder: Sendable {
                 Self.previousWord << 16 | UInt32(graph.word),
                 Self.previousOther << 16 | UInt32(graph.other),
             ]
-            // Only an empty match between broken bytes can be mistaken inside of a scalar.
+            // Only an empty match between invalid bytes could be reported wrongly inside a valid
+            // scalar.
             let isEmptyMatch = automaton.entries[Side.broken.rawValue].contains {
                 $0.target == Automaton.Step.accept && $0.sides.contains(.broken)
             }
@@ -49,7 +53,8 @@ struct StateBuilder: Sendable {
         lineStart = Self.unique(targets).filter { !always.contains($0) }
     }
 
-    /// The elements after one byte, ascending; nil when that byte completes a match.
+    /// Returns the sorted NFA states after one byte of the given class, or nil if that byte
+    /// completes a match.
     mutating func targets(of set: [UInt32], _ byteClass: Int) -> [UInt32]? {
         begin()
         for element in set {
@@ -71,7 +76,7 @@ struct StateBuilder: Sendable {
         broken = graph.broken
     }
 
-    /// False when a match is complete.
+    /// Advances one NFA state by a byte. Returns false if that completes a match.
     private mutating func advance(_ element: UInt32, _ byteClass: Int) -> Bool {
         work += 1
         let target = graph.target(of: UInt16(truncatingIfNeeded: element), byteClass)
@@ -92,7 +97,7 @@ struct StateBuilder: Sendable {
         return true
     }
 
-    /// False when a step is a match that needs nothing to follow.
+    /// Adds the targets of `transitions`. Returns false if one is a match that needs no look-ahead.
     private mutating func add(_ steps: ArraySlice<Automaton.Step>) -> Bool {
         work += steps.count
         for step in steps {
@@ -130,8 +135,8 @@ struct StateBuilder: Sendable {
         return ordered
     }
 
-    /// The bytes that begin a match when nothing is under way, when they are few and rare enough to
-    /// look for; nil when line starts matter as well.
+    /// A scanner for the bytes that can start a match from the idle state. Nil if those bytes are
+    /// too many or too common, or if the pattern depends on line starts or word boundaries.
     var leavingSpans: ByteSpans? {
         guard !automaton.looksAtWords, lineStart.isEmpty else { return nil }
         let leaves = (0..<256).map { byte in

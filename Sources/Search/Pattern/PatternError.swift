@@ -1,7 +1,8 @@
-/// Why a pattern is refused. Nothing was searched.
+/// A syntax error or exceeded limit in a regular expression, glob or JSON path. Nothing was
+/// searched.
 package struct PatternError: Error, Hashable, Sendable, CustomStringConvertible {
     package let message: String
-    /// Where in the pattern, in Unicode scalars from 0.
+    /// The 0-based offset of the error in the pattern, in Unicode scalars.
     package let position: Int
 
     package init(_ message: String, at position: Int) {
@@ -12,20 +13,21 @@ package struct PatternError: Error, Hashable, Sendable, CustomStringConvertible 
     package var description: String { "\(message) (at character \(position + 1) of the pattern)" }
 }
 
-/// What one pattern may cost. Within these, matching is linear in the text.
+/// Size limits for one pattern. Within them, matching takes time linear in the text.
 enum PatternLimit {
-    /// Bytes of the pattern.
+    /// The maximum length of a pattern, in bytes.
     static let length = 4096
-    /// Copies asked for by one counted repetition.
+    /// The maximum count in a repetition such as `x{n,m}`.
     static let repetition = 1000
-    /// Groups, classes and repetitions inside one another.
+    /// The maximum nesting depth of groups, character classes and repetitions.
     static let nesting = 200
-    /// Characters that the pattern matches, with repetitions written out.
+    /// The maximum number of characters and classes in a pattern after its repetitions are
+    /// expanded.
     static let positions = 16_384
-    /// Steps between positions, with optional parts skipped.
+    /// The maximum number of transitions in the Glushkov NFA.
     static let edges = 100_000
-    /// Ranges of scalars that classes in brackets are put together from.
+    /// The maximum total number of scalar ranges used to build bracketed character classes.
     static let ranges = 200_000
-    /// States of the automata of all character classes together.
+    /// The maximum total number of UTF-8 automaton states built for all character classes.
     static let nodes = 30_000
 }

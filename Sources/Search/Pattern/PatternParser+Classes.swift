@@ -1,5 +1,6 @@
 extension PatternParser {
-    /// A class whose `[` was just read, with nested classes and the operators `&&`, `--` and `~~`.
+    /// Parses a character class after its `[`, including nested classes and the operators `&&`,
+    /// `--` and `~~`.
     mutating func characterClass() throws(PatternError) -> ScalarSet {
         let start = next - 1
         try enter()
@@ -9,7 +10,8 @@ extension PatternParser {
         var pending: Operator?
         var isFirst = true
         repeat {
-            // Folded before they are compared: `[a-z&&A-Z]` is all letters when case is ignored.
+            // Fold case before applying operators, so that `[a-z&&A-Z]` matches all letters when
+            // case is ignored.
             let items = folded(try classItems(isFirst: isFirst, since: start))
             set = pending.map { $0.apply(set, items) } ?? items
             isFirst = false
@@ -51,13 +53,13 @@ extension PatternParser {
         return scalars[next] == "&" || scalars[next] == "-" || scalars[next] == "~"
     }
 
-    /// The union of items up to an operator or the closing bracket.
+    /// Parses the items up to the next operator or the closing bracket, and returns their union.
     private mutating func classItems(
         isFirst: Bool, since start: Int
     ) throws(PatternError) -> ScalarSet {
         var ranges: [ClosedRange<UInt32>] = []
         skipVerboseSpace()
-        // A bracket and hyphens that come first stand for themselves.
+        // Leading hyphens and a leading `]` are literals.
         if isFirst {
             while skip("-") {
                 ranges.append(45...45)
@@ -84,15 +86,16 @@ extension PatternParser {
         return ScalarSet(ranges)
     }
 
-    /// Counts what making sets costs, which a short pattern can repeat without end.
+    /// Counts ranges against `PatternLimits.maxClassRanges`, because even a short pattern can build
+    /// many large classes.
     private mutating func charge(_ ranges: Int) throws(PatternError) {
         classWork += flags.ignoresCase ? 2 * ranges : ranges
         guard classWork <= PatternLimit.ranges else {
-            throw failure("pattern is too large: its classes are too many")
+            throw failure("pattern is too large: too many or too large character classes")
         }
     }
 
-    /// A scalar, a range or an escaped set.
+    /// Parses one class item: a scalar, a range, or a class escape such as `\d`.
     private mutating func classItem(
         since start: Int
     ) throws(PatternError) -> [ClosedRange<UInt32>] {
@@ -110,7 +113,7 @@ extension PatternParser {
             return [low...low]
         }
         guard case .scalar(let high) = try classEnd(since: start), low <= high else {
-            throw PatternError("class range is not ascending", at: first)
+            throw PatternError("invalid character class range", at: first)
         }
         return ScalarSet.withoutSurrogates(low...high)
     }
@@ -127,8 +130,8 @@ extension PatternParser {
         return .scalar(try escapedScalar().value)
     }
 
-    /// `[:alpha:]` or `[:^alpha:]` whose first bracket was read; nil, with nothing read, when it is
-    /// an ordinary class.
+    /// Parses `[:alpha:]` or `[:^alpha:]` after its first bracket. Returns nil, consuming nothing,
+    /// for any other nested class.
     private mutating func namedClass() throws(PatternError) -> ScalarSet? {
         let start = next
         guard skip(":") else { return nil }

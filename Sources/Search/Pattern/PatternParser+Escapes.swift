@@ -1,5 +1,5 @@
 extension PatternParser {
-    /// What follows a backslash outside classes.
+    /// Parses an escape sequence after its backslash, outside a character class.
     mutating func escape() throws(PatternError) -> Syntax? {
         let start = next - 1
         if let set = try escapedSet() { return .scalars(try lineClass(set, since: start)) }
@@ -20,7 +20,8 @@ extension PatternParser {
         return .look(looks)
     }
 
-    /// `\Q…\E`, or to the end of the pattern. A repetition after it holds for its last scalar.
+    /// Parses the literal text of `\Q…\E`. Without `\E`, the text extends to the end of the
+    /// pattern. A repetition operator after it applies to the entire text.
     private mutating func quotation() throws(PatternError) -> Syntax? {
         next += 1
         var items: [Syntax] = []
@@ -31,7 +32,8 @@ extension PatternParser {
         return items.isEmpty ? nil : .concatenation(items)
     }
 
-    /// `\w`, `\D`, `\p{…}` and their like; nil, with nothing read, when it is another escape.
+    /// Parses a class escape such as `\w`, `\D` or `\p{…}`. Returns nil, consuming nothing, for any
+    /// other escape.
     mutating func escapedSet() throws(PatternError) -> ScalarSet? {
         let set: ScalarSet
         switch peek {
@@ -56,7 +58,7 @@ extension PatternParser {
             if skip("^") { isInverted.toggle() }
             while let scalar = take(), scalar != "}" { name.unicodeScalars.append(scalar) }
             guard scalars[next - 1] == "}" else {
-                throw PatternError("unclosed property", at: start)
+                throw PatternError("unclosed Unicode property name", at: start)
             }
         } else if let scalar = take() {
             name.unicodeScalars.append(scalar)
@@ -71,7 +73,7 @@ extension PatternParser {
         return isInverted ? whole.inverted : whole
     }
 
-    /// An escape that stands for one scalar.
+    /// Parses an escape that denotes a single scalar.
     mutating func escapedScalar() throws(PatternError) -> Unicode.Scalar {
         guard let scalar = take() else { throw failure("pattern ends with a backslash") }
         switch scalar {
@@ -87,8 +89,8 @@ extension PatternParser {
         case "0"..."9": throw PatternError("back references are not supported", at: next - 2)
         case "<", ">":
             throw PatternError(
-                "\\\(scalar) is not supported: \\b is the edge of a word, and \(scalar) needs no "
-                    + "backslash", at: next - 2)
+                "\\\(scalar) is not supported: use \\b for a word boundary, or \(scalar)"
+                    + " without a backslash", at: next - 2)
         case "!"..."/", ":"..."@", "["..."`", "{"..."~", " ": return scalar
         default: throw PatternError("unknown escape \\\(scalar)", at: next - 2)
         }
@@ -108,7 +110,7 @@ extension PatternParser {
         }
         guard text.first?.isHexDigit == true, let value = UInt32(text, radix: 16),
             let scalar = Unicode.Scalar(value)
-        else { throw PatternError("\(text) is no Unicode scalar", at: start) }
+        else { throw PatternError("\(text) is not a valid Unicode scalar value", at: start) }
         return scalar
     }
 }

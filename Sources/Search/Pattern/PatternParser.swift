@@ -1,28 +1,29 @@
 import GrepvineDistCore
 
-/// Reads a pattern in ripgrep's syntax. Everything that is refused says what and where.
+/// Parses a regular expression in ripgrep's syntax. Every error has a message and a position.
 ///
-/// `\w \d \s \b` and `.` are Unicode, as in ripgrep; `[[:alpha:]]` is ASCII. Lines are the unit,
-/// so a line feed leaves every class, `\A` is `^` and `\z` is `$`. Captures are groups and nothing
-/// more.
+/// `\w`, `\d`, `\s`, `\b` and `.` are Unicode-aware, as in ripgrep; `[[:alpha:]]` is ASCII.
+/// Matching is line-oriented, so the line feed is removed from every class, `\A` means `^` and `\z`
+/// means `$`. Capture groups are treated as non-capturing.
 struct PatternParser {
     let scalars: [Unicode.Scalar]
     var next = 0
     var depth = 0
     var flags: Flags
-    /// Ranges that classes were made of so far.
+    /// The number of scalar ranges used to build character classes so far.
     var classWork = 0
-    /// Properties that the pattern named before, as they are searched for.
+    /// The sets of the Unicode properties that the pattern has used, with negation and case folding
+    /// applied.
     var properties: [String: ScalarSet] = [:]
 
-    /// What `(?…)` switches.
+    /// The matching flags. `(?…)` can change all but `endsLinesWithCRLF`.
     struct Flags {
         var ignoresCase = false
         /// `(?U)`: `*` is lazy and `*?` is greedy.
         var swapsGreed = false
-        /// `(?x)`: white space and comments in the pattern mean nothing.
+        /// `(?x)`: white space and comments in the pattern are ignored.
         var isVerbose = false
-        /// A carriage return before the line feed belongs to the line's end.
+        /// Whether a carriage return before a line feed is part of the line terminator.
         var endsLinesWithCRLF = false
     }
 
@@ -31,7 +32,7 @@ struct PatternParser {
         flags = Flags(ignoresCase: ignoringCase)
     }
 
-    /// The tree of a query's pattern with its options applied.
+    /// Parses a query's pattern and applies the query's options to the syntax tree.
     static func syntax(of query: GrepQuery) throws(PatternError) -> Syntax {
         let options = query.options
         guard query.pattern.utf8.count <= PatternLimit.length else {
@@ -46,7 +47,7 @@ struct PatternParser {
         return .concatenation([.look(.wordStart), syntax, .look(.wordEnd)])
     }
 
-    /// The end of a line, with the carriage return that may stand there.
+    /// The syntax tree of `$`, which in CRLF mode includes an optional carriage return.
     var lineEnd: Syntax {
         guard flags.endsLinesWithCRLF else { return .look(.lineEnd) }
         let carriageReturn = Syntax.repetition(
@@ -62,7 +63,7 @@ struct PatternParser {
 
     private mutating func pattern() throws(PatternError) -> Syntax {
         let syntax = try alternation()
-        guard next == scalars.count else { throw failure("unopened group: stray )") }
+        guard next == scalars.count else { throw failure("unopened group: unmatched )") }
         return syntax
     }
 
@@ -84,7 +85,8 @@ struct PatternParser {
         return items.count == 1 ? items[0] : .concatenation(items)
     }
 
-    /// Nil for what matches nothing and cannot be repeated, such as `(?i)`.
+    /// Parses one atom. Returns nil for a construct that produces no node and cannot be repeated,
+    /// such as `(?i)`.
     private mutating func atom() throws(PatternError) -> Syntax? {
         guard let scalar = take() else { return nil }
         switch scalar {
@@ -100,7 +102,7 @@ struct PatternParser {
         }
     }
 
-    /// One scalar as a pattern, folded when case is ignored.
+    /// Returns the node for one literal scalar, including its case variants if case is ignored.
     func character(_ scalar: Unicode.Scalar) throws(PatternError) -> Syntax {
         try .scalars(lineClass(folded(ScalarSet(scalar.value)), since: next - 1))
     }
@@ -109,18 +111,19 @@ struct PatternParser {
         flags.ignoresCase ? CaseFolding.closure(of: set) : set
     }
 
-    /// `set` without what ends a line, which must not be all that it holds.
+    /// Returns `set` without line terminators. Throws if the set contains only line terminators.
     func lineClass(_ set: ScalarSet, since start: Int) throws(PatternError) -> ScalarSet {
         var rest = set.contains(10) ? set.subtracting(.lineFeed) : set
         if flags.endsLinesWithCRLF, rest.contains(13) { rest = rest.subtracting(.carriageReturn) }
         guard !rest.isEmpty || set.isEmpty else {
             let end = set.contains(10) ? "\\n" : "\\r"
-            throw PatternError("a match never crosses a line: \(end) is not allowed", at: start)
+            throw PatternError("\(end) is not allowed: a match cannot span lines", at: start)
         }
         return rest
     }
 
-    /// Nil for flags that hold until the group around them ends.
+    /// Parses a group after its `(`. Returns nil for a flag group such as `(?i)`, which applies
+    /// until the enclosing group ends.
     private mutating func group() throws(PatternError) -> Syntax? {
         let start = next - 1
         let outer = flags
@@ -135,7 +138,8 @@ struct PatternParser {
         return syntax
     }
 
-    /// What follows `(?`. True when the group ended with its flags.
+    /// Parses the name or flags after `(?`. Returns true if the group consists only of flags and is
+    /// already closed.
     private mutating func groupPrefix(since start: Int) throws(PatternError) -> Bool {
         if skip("=") || skip("!") {
             throw PatternError("look-around is not supported", at: start)
@@ -159,7 +163,7 @@ struct PatternParser {
         let first = next
         while let scalar = peek, scalar != ">" {
             guard scalar == "_" || scalar.properties.isAlphabetic || isDigit(scalar) else {
-                throw failure("a group name is letters, digits and underscores")
+                throw failure("a group name may contain only letters, digits and underscores")
             }
             next += 1
         }
@@ -176,7 +180,7 @@ struct PatternParser {
             case "i": flags.ignoresCase = isOn
             case "U": flags.swapsGreed = isOn
             case "x": flags.isVerbose = isOn
-            // A line is all there is: both only matter across lines.
+            // These flags only affect matches across lines, so they are accepted and ignored.
             case "m", "s": break
             case "u" where isOn: break
             default: throw PatternError("flag \(scalar) is not supported", at: next - 1)
@@ -214,7 +218,7 @@ extension PatternParser {
         if skip(",") { most = peek == "}" ? nil : try number() }
         guard skip("}") else { throw PatternError("unclosed repetition", at: start) }
         if let most, most < least {
-            throw PatternError("repetition asks for \(least) to \(most) copies", at: start)
+            throw PatternError("invalid repetition range: minimum \(least) is greater than maximum \(most)", at: start)
         }
         return (least, most)
     }
@@ -227,7 +231,7 @@ extension PatternParser {
             next += 1
             guard value <= PatternLimit.repetition else {
                 throw PatternError(
-                    "repetition is above the limit of \(PatternLimit.repetition)", at: start)
+                    "repetition count exceeds the limit of \(PatternLimit.repetition)", at: start)
             }
         }
         guard next > start else { throw failure("repetition needs a number") }
@@ -237,7 +241,7 @@ extension PatternParser {
     mutating func enter() throws(PatternError) {
         depth += 1
         guard depth <= PatternLimit.nesting else {
-            throw failure("nesting is deeper than the limit of \(PatternLimit.nesting)")
+            throw failure("nesting depth exceeds the limit of \(PatternLimit.nesting)")
         }
     }
 

@@ -1,15 +1,16 @@
-/// A pattern as a tree. Groups are gone: only their structure is left.
+/// The syntax tree of a regular expression. Groups have no node; they only determine the tree's
+/// structure.
 indirect enum Syntax: Hashable, Sendable {
-    /// Matches nothing, of no length, anywhere.
+    /// Matches the empty string at any offset.
     case empty
-    /// One scalar out of a set that never holds a line feed. An empty set never matches.
+    /// Matches one scalar from a set, which never contains a line feed. An empty set never matches.
     case scalars(ScalarSet)
     case look(Looks)
     case concatenation([Syntax])
     case alternation([Syntax])
     case repetition(Syntax, least: Int, most: Int?, isLazy: Bool)
 
-    /// The pattern may match without consuming anything.
+    /// Whether the pattern can match the empty string.
     var isNullable: Bool {
         switch self {
         case .empty, .look: true
@@ -20,7 +21,8 @@ indirect enum Syntax: Hashable, Sendable {
         }
     }
 
-    /// Bytes of the longest match; nil when there is no bound, or none worth knowing.
+    /// An upper bound on the length of a match in bytes, or nil if it is unbounded or too large to
+    /// be useful.
     var longestMatch: Int? {
         switch self {
         case .empty, .look: 0
@@ -46,7 +48,8 @@ indirect enum Syntax: Hashable, Sendable {
         return length
     }
 
-    /// Some assertion in it asks what kind of scalar its neighbours are.
+    /// Whether the pattern has an assertion that depends on whether adjacent characters are word
+    /// characters.
     var looksAtWords: Bool {
         switch self {
         case .empty, .scalars: false
@@ -58,7 +61,8 @@ indirect enum Syntax: Hashable, Sendable {
     }
 }
 
-/// Conditions on the two sides of a place between scalars; all must hold.
+/// A set of zero-width look-around assertions, such as `^`, `$` and `\b`, that must all hold at one
+/// offset.
 struct Looks: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
@@ -66,9 +70,9 @@ struct Looks: OptionSet, Hashable, Sendable {
     static let lineEnd = Looks(rawValue: 2)
     static let wordBoundary = Looks(rawValue: 4)
     static let notWordBoundary = Looks(rawValue: 8)
-    /// What is before is no word character: the left half of `-w`.
+    /// The preceding character is not a word character: the left half of `-w`.
     static let wordStart = Looks(rawValue: 16)
-    /// What follows is no word character: the right half of `-w`.
+    /// The following character is not a word character: the right half of `-w`.
     static let wordEnd = Looks(rawValue: 32)
 
     static let aboutWords: Looks = [.wordBoundary, .notWordBoundary, .wordStart, .wordEnd]
@@ -85,18 +89,20 @@ struct Looks: OptionSet, Hashable, Sendable {
     }
 }
 
-/// What is on one side of a place in a line.
+/// The kind of character before or after an offset in a line, which determines whether assertions
+/// hold there.
 enum Side: Int, CaseIterable, Sendable {
-    /// The start or the end of the line.
+    /// No character: the start or end of the line.
     case edge = 0
     case word = 1
-    /// A valid scalar that is no word character.
+    /// A valid scalar that is not a word character.
     case other = 2
-    /// Bytes that are not UTF-8: neither a word character nor certainly none.
+    /// Invalid UTF-8, which counts neither as a word character nor as a definite non-word
+    /// character.
     case broken = 3
 }
 
-/// A set of sides.
+/// A bit set of `CharacterKind` values.
 struct Sides: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
@@ -107,7 +113,8 @@ struct Sides: OptionSet, Hashable, Sendable {
 
     init(_ side: Side) { rawValue = 1 << UInt8(side.rawValue) }
 
-    /// The sides that may follow for `looks` to hold after `before`.
+    /// Creates the set of kinds that can follow a character of kind `before` such that `looks` hold
+    /// between them.
     init(after before: Side, where looks: Looks) {
         var sides: Sides = []
         for side in Side.allCases where looks.hold(before: before, after: side) {

@@ -1,13 +1,15 @@
-/// Unicode simple case folding: which scalars are equal when case is ignored.
+/// Unicode simple case folding, which defines the scalars that are equal when case is ignored.
 ///
-/// Built once from the standard library's properties. Two scalars are equal when one is the single
-/// scalar that the other's lower or upper case maps to, so K (Kelvin) is k and ſ is s. The dotted
-/// and the dotless i are equal to nothing else, as in the Unicode table without Turkic rules.
+/// The table is built once from the standard library's properties. Two scalars are equivalent if
+/// one is the single-scalar lowercase or uppercase mapping of the other, so the Kelvin sign equals
+/// k and ſ equals s. The dotted İ and the dotless ı equal only themselves, as in Unicode's table
+/// without the Turkic rules.
 enum CaseFolding {
-    /// Ascending scalars that have other cases, each with all scalars equal to it, itself included.
+    /// Each scalar that has case variants, in ascending order, with its equivalence class (RE2's
+    /// "orbit"), which includes the scalar itself.
     private static let orbits: [(scalar: UInt32, equals: [UInt32])] = makeOrbits()
 
-    /// Everything equal to a member of `set`, the set itself included.
+    /// Returns `set` together with all case variants of its members.
     static func closure(of set: ScalarSet) -> ScalarSet {
         var ranges = set.ranges
         for range in set.ranges {
@@ -35,7 +37,7 @@ enum CaseFolding {
     private static func makeOrbits() -> [(scalar: UInt32, equals: [UInt32])] {
         var representative: [UInt32: UInt32] = [:]
         var members: [UInt32: [UInt32]] = [:]
-        // Cased scripts end well below U+1FFFF; what is above has one case.
+        // No scalar above U+1FFFF has case variants.
         for value in UInt32(0x41)...0x1ffff {
             guard value != 0x130, value != 0x131, let scalar = Unicode.Scalar(value),
                 scalar.properties.changesWhenCaseMapped

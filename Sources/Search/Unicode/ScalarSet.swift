@@ -1,14 +1,15 @@
-/// A set of Unicode scalar values as ascending ranges that neither overlap nor touch.
+/// A set of Unicode scalar values, stored as ascending ranges that are neither overlapping nor
+/// adjacent.
 struct ScalarSet: Hashable, Sendable {
     private(set) var ranges: [ClosedRange<UInt32>]
 
     static let none = ScalarSet([])
-    /// Every scalar: surrogates are none.
+    /// All scalar values, which excludes the surrogates.
     static let all = ScalarSet([0...0xd7ff, 0xe000...0x10ffff])
     static let lineFeed = ScalarSet([10...10])
     static let carriageReturn = ScalarSet([13...13])
 
-    /// The union of ranges in any order.
+    /// Creates the union of ranges given in any order.
     init(_ unordered: [ClosedRange<UInt32>]) {
         ranges = []
         for range in unordered.sorted(by: { $0.lowerBound < $1.lowerBound }) {
@@ -23,10 +24,11 @@ struct ScalarSet: Hashable, Sendable {
 
     init(_ scalar: UInt32) { ranges = [scalar...scalar] }
 
-    /// Ranges that are in order already and neither overlap nor touch.
+    /// Creates a set from ranges that are already ascending and neither overlapping nor adjacent.
     private init(ascending ranges: [ClosedRange<UInt32>]) { self.ranges = ranges }
 
-    /// All ranges at once: one by one takes longer than all that is done with a large set.
+    /// Hashes one checksum of all ranges. Hashing each range separately would dominate the cost of
+    /// a large set.
     func hash(into hasher: inout Hasher) {
         var sum: UInt64 = 0
         for range in ranges {
@@ -45,7 +47,7 @@ struct ScalarSet: Hashable, Sendable {
         return index < ranges.count && ranges[index].lowerBound <= scalar
     }
 
-    /// How much of `span` the set holds.
+    /// Returns whether the set contains none, some or all of `span`.
     func coverage(of span: ClosedRange<UInt32>) -> Coverage {
         let index = firstRange(endingAtOrAfter: span.lowerBound)
         guard index < ranges.count, ranges[index].lowerBound <= span.upperBound else {
@@ -57,7 +59,7 @@ struct ScalarSet: Hashable, Sendable {
         return isWhole ? .all : .some
     }
 
-    /// The ranges that share a scalar with `span`.
+    /// Returns the ranges that overlap `span`.
     func ranges(touching span: ClosedRange<UInt32>) -> ArraySlice<ClosedRange<UInt32>> {
         let first = firstRange(endingAtOrAfter: span.lowerBound)
         var end = first
@@ -79,7 +81,7 @@ struct ScalarSet: Hashable, Sendable {
 
     func union(_ other: ScalarSet) -> ScalarSet { ScalarSet(ranges + other.ranges) }
 
-    /// Every scalar that is not in the set.
+    /// The complement of the set.
     var inverted: ScalarSet {
         var gaps: [ClosedRange<UInt32>] = []
         gaps.reserveCapacity(ranges.count + 2)
@@ -120,7 +122,8 @@ struct ScalarSet: Hashable, Sendable {
         return ScalarSet(ascending: shared)
     }
 
-    /// The intersection with a set of many more ranges, which are looked up instead of walked.
+    /// Intersects with a set that has many more ranges, using binary search instead of a linear
+    /// merge.
     private func clipped(by other: ScalarSet) -> ScalarSet {
         ScalarSet(
             ascending: ranges.flatMap { range in

@@ -1,4 +1,4 @@
-/// General categories by their names.
+/// Looks up Unicode general categories by their long or short names.
 enum UnicodeCategories {
     static func named(_ name: String) -> [Unicode.GeneralCategory]? {
         switch name {

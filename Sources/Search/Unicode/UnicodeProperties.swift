@@ -1,5 +1,5 @@
-/// Binary properties by their names, as the standard library knows them. Each set is made when it
-/// is first asked for, and then kept.
+/// Looks up the standard library's binary Unicode properties by name. Each set is built on first
+/// use and then cached.
 enum UnicodeProperties {
     static func named(_ name: String) -> ScalarSet? {
         switch name {

@@ -1,6 +1,7 @@
-/// Which scalars belong to a script.
+/// Looks up the scalars of a Unicode script, such as Greek or Han, in `ScriptTable`.
 enum UnicodeScripts {
-    /// By the long or the short name, in lower case without underscores; nil for no script.
+    /// Returns the script with the given long or short name, in lower case without underscores, or
+    /// nil if there is none.
     static func set(_ name: String) -> ScalarSet? { sets[name] }
 
     private static let sets: [String: ScalarSet] = {

@@ -1,7 +1,8 @@
-/// The sets behind `\w`, `\d`, `\s`, `\p{…}` and `[[:alpha:]]`, with ripgrep's meaning: Unicode for
-/// the escapes, ASCII for the bracketed names.
+/// The character classes `\w`, `\d`, `\s`, `\p{…}` and `[[:alpha:]]`, as ripgrep defines them: the
+/// escapes are Unicode-aware and the POSIX classes are ASCII.
 enum UnicodeSets {
-    /// Alphabetic, mark, decimal number, connector punctuation, join control (UTS #18).
+    /// Word characters as defined by UTS #18: alphabetic, mark, decimal number, connector
+    /// punctuation and join control.
     static let word = scan { properties in
         switch properties.generalCategory {
         case .decimalNumber, .connectorPunctuation, .nonspacingMark, .spacingMark, .enclosingMark:
@@ -10,7 +11,7 @@ enum UnicodeSets {
         }
     }
     static let notWord = word.inverted
-    /// Everything else that a line may hold.
+    /// All non-word characters except the line feed.
     static let notWordInLine = word.union(.lineFeed).inverted
     static let digit = scan { $0.generalCategory == .decimalNumber }
     static let space = ScalarSet([
@@ -18,7 +19,7 @@ enum UnicodeSets {
         0x2028...0x2029, 0x202f...0x202f, 0x205f...0x205f, 0x3000...0x3000,
     ])
 
-    /// `name` between the colons of `[[:name:]]`.
+    /// Returns the POSIX class `[[:name:]]`, or nil if the name is unknown.
     static func posix(_ name: String) -> ScalarSet? {
         switch name {
         case "alnum": ascii("09", "AZ", "az")
@@ -39,8 +40,8 @@ enum UnicodeSets {
         }
     }
 
-    /// A general category, a binary property or a script, or `gc=` or `sc=` with its name; case,
-    /// spaces and underscores do not matter.
+    /// Returns the set for `\p{name}`: a general category, binary property or script, optionally
+    /// written as `gc=…` or `sc=…`. Case, spaces, hyphens and underscores are ignored.
     static func named(_ name: String) -> ScalarSet? {
         let plain = plain(name)
         let parts = plain.split(
@@ -70,7 +71,7 @@ enum UnicodeSets {
     }
 
     private static func categorySet(_ name: String) -> ScalarSet? {
-        // What is in no span is unassigned or for private use.
+        // Scalars outside `spans` are unassigned or for private use.
         if name == "co" || name == "privateuse" {
             return ScalarSet([0xe000...0xf8ff, 0xf0000...0xffffd, 0x100000...0x10fffd])
         }
@@ -94,7 +95,7 @@ enum UnicodeSets {
             })
     }
 
-    /// Neighbours of one general category.
+    /// The runs of consecutive scalars that have the same general category.
     private static let categorized: [(range: ClosedRange<UInt32>, category: GeneralCategory)] = {
         var runs: [(range: ClosedRange<UInt32>, category: GeneralCategory)] = []
         for value in spans.flatMap({ Array($0) }) {
@@ -118,8 +119,9 @@ enum UnicodeSets {
         0...0xd7ff, 0xe000...0x3ffff, 0xe0000...0xe0fff,
     ]
 
-    /// Planes 4 to 13 are unassigned, 14 holds only selectors and tags, and 15 and 16 are private
-    /// use, which no set here holds.
+    /// Returns the scalars in `spans` whose properties satisfy `holds`. The rest are skipped:
+    /// planes 4 to 13 are unassigned, plane 14 has only tags and variation selectors at its start,
+    /// and planes 15 and 16 are for private use, which no set built here includes.
     static func scan(_ holds: (Unicode.Scalar.Properties) -> Bool) -> ScalarSet {
         var ranges: [ClosedRange<UInt32>] = []
         var start: UInt32?

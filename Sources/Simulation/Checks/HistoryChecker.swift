@@ -1,28 +1,31 @@
 package import GrepvineDistCore
 import GrepvineEngine
 
-/// What clients asked and what they were told, judged as it happens. It knows nothing of nodes: it
-/// holds the cluster to its promises by what its clients can see.
+/// Checks the history of client operations as it is recorded, in the manner of Jepsen. The checker
+/// sees only invocations and replies, never the state of a node.
 ///
-/// Versions are ordered as real time is (W2, R2): whoever starts after a QUORUM write or read of a
-/// key has ended gets nothing older than that, and a write is stamped above it. So does a reader at
-/// ONE who says what was certain (R4).
+/// A version is committed once a QUORUM or ALL read or write has returned it. Version order must
+/// agree with real time: a QUORUM or ALL read that starts later returns nothing older, and such a
+/// write gets a higher version (W2, R2). The same holds for a read at ONE that passes the committed
+/// version as its minimum (R4).
 package struct HistoryChecker {
+    /// The type of an operation, with its arguments.
     package enum Kind: Hashable, Sendable {
         case get
-        /// No two sets of a run carry equal bytes.
+        /// Writes a value. Every value in a run is unique, so a read identifies its writer.
         case set(value: [UInt8], expiry: WallTime?)
         case delete
         case expire(WallTime?)
-        /// An operation that writes these bytes and answers those before.
+        /// Atomically writes these bytes and returns the previous value (GETSET).
         case exchange([UInt8])
     }
 
+    /// A client's operation on one key at one consistency level.
     package struct Operation: Hashable, Sendable {
         package let kind: Kind
         package let key: Key
         package let level: Consistency
-        /// A get that names the newest version that is certain when it begins.
+        /// Whether a read passes the key's committed version as its minimum version.
         package let namesVersion: Bool
 
         package init(
@@ -34,41 +37,43 @@ package struct HistoryChecker {
             self.namesVersion = namesVersion
         }
 
-        /// Nothing that was certain may be missed.
+        /// Whether the operation must observe every version committed before its invocation.
         var isCertain: Bool { level != .one || namesVersion }
     }
 
-    /// How an operation ended for its client.
+    /// The result of an operation as its client sees it.
     package enum Outcome: Hashable, Sendable {
         case entry(Entry?)
         case written(WriteReceipt)
-        /// The value before, and the version of the new one.
+        /// The previous value and the version of the new value.
         case exchanged([UInt8]?, Version)
         case failed(Failure)
-        /// No answer will come.
+        /// The client received no reply, so the operation may or may not have been applied.
         case lost
     }
 
+    /// An invoked operation, with the state of its key at the time of invocation.
     private struct Call {
         let operation: Operation
         let began: WallTime
-        /// The newest version that was certain for the key when the call began.
+        /// The key's newest committed version at the time of invocation.
         let floor: Version
-        /// A read found this one deleted, so it stays away.
+        /// The newest version that a read had found deleted. It must not reappear.
         let gone: Version
         var hasEnded = false
     }
 
-    /// A write after which the key may have no live value.
+    /// A delete or an expiry that can explain a read which finds no value.
     private struct Eraser {
         let call: Int
-        /// nil while any version is possible.
+        /// The version of the write; nil while it is unknown.
         var version: Version?
-        /// nil for a delete: at once.
+        /// When the value expires; nil for a delete, which takes effect immediately.
         let expiry: WallTime?
     }
 
-    /// Values are long, and arrays hash one element at a time.
+    /// A value as a dictionary key. It hashes all bytes at once, which is faster than `Array`'s
+    /// element-wise hashing.
     private struct Text: Hashable {
         let bytes: [UInt8]
 
@@ -77,6 +82,7 @@ package struct HistoryChecker {
         }
     }
 
+    /// The versions and removals observed so far for one key.
     private struct KeyHistory {
         var floor = Version.zero
         var gone = Version.zero
@@ -87,22 +93,24 @@ package struct HistoryChecker {
     package private(set) var violations: [String] = []
     package private(set) var ended = 0
     package private(set) var succeeded = 0
-    /// How far a wall clock may be from true time.
+    /// Maximum difference between a node's wall clock and true time.
     private let skew: Duration
-    /// Values may go for room, and be there again: only nothing older may be seen (E1).
+    /// Whether values may be evicted. A read may then miss at any time, but must still never return
+    /// an older version (E1).
     private let allowsEviction: Bool
     private var calls: [Call] = []
     private var keys: [Key: KeyHistory] = [:]
-    /// Which set wrote these bytes.
+    /// Maps each written value to the number of the call that wrote it.
     private var writers: [Text: Int] = [:]
     private var firstLines: [Text: Key] = [:]
     private var seen: Set<Int> = []
     private var denied: Set<Int> = []
-    /// Keys that are only read, set for good and deleted, all at QUORUM or ALL; nil for others.
+    /// Histories for the linearizability check. The entry is nil for a key that has had an expiry
+    /// or a write at ONE.
     private var registers: [Key: RegisterHistory?] = [:]
-    /// Counts beginnings and ends.
+    /// Logical time, advanced by every invocation and completion.
     private var moment = 0
-    /// How often each machine lost its memory.
+    /// Number of crashes of each machine.
     private var losses: [Int: Int] = [:]
 
     package init(skew: Duration, allowsEviction: Bool = false) {
@@ -110,10 +118,11 @@ package struct HistoryChecker {
         self.allowsEviction = allowsEviction
     }
 
-    /// The number of the call.
+    /// Records the invocation of an operation and returns its call number.
     ///
-    /// - Parameter time: what has not expired by then may be found.
-    /// - Parameter earlier: the call before it on the same connection, when that has no answer yet.
+    /// - Parameter time: The invocation time. A read may return values that have not expired by
+    ///   then.
+    /// - Parameter earlier: The preceding call on the same connection, if it is still in flight.
     package mutating func begin(
         _ operation: Operation, at time: WallTime, after earlier: Int? = nil
     ) -> Int {
@@ -139,7 +148,7 @@ package struct HistoryChecker {
 
     private mutating func begin(_ value: [UInt8], of key: Key, _ number: Int) {
         let previous = writers.updateValue(number, forKey: Text(bytes: value))
-        precondition(previous == nil, "two sets of equal bytes")
+        precondition(previous == nil, "every written value must be unique")
         firstLines[Text(bytes: Array(value.prefix { $0 != 10 }))] = key
     }
 
@@ -167,7 +176,7 @@ package struct HistoryChecker {
         }
     }
 
-    /// What was found of a key by something that is no call of its own.
+    /// Checks a read that was performed as part of another request, such as a grep.
     package mutating func judge(_ number: Int, found entry: Entry?, at time: WallTime) {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
@@ -178,15 +187,15 @@ package struct HistoryChecker {
         }
     }
 
-    /// The newest version of its key that was certain when a call began.
+    /// Returns the newest committed version of a call's key at the time of its invocation.
     package func floor(of call: Int) -> Version { calls[call].floor }
 
-    /// A machine lost its memory.
+    /// Records that a machine crashed and lost its in-memory state.
     package mutating func crashed(_ machine: Int) { losses[machine, default: 0] += 1 }
 
     package func losses(of machine: Int) -> Int { losses[machine] ?? 0 }
 
-    /// Whether some set of the key began with this line.
+    /// Returns whether any value written to the key starts with this line.
     package func wasBegun(_ line: [UInt8], of key: Key) -> Bool {
         firstLines[Text(bytes: line)] == key
     }
@@ -202,23 +211,23 @@ extension HistoryChecker {
     private mutating func read(_ entry: Entry, _ number: Int, _ call: Call) {
         let key = call.operation.key
         guard case .get = call.operation.kind else {
-            return complain(number, call, "a read's answer to something else")
+            return complain(number, call, "received a read reply for an operation that is not a read")
         }
         checkOrigin(of: entry, number, call)
         if let known = keys[key]?.values[entry.version], known != entry.value {
-            complain(number, call, "version \(entry.version) names two values (V2)")
+            complain(number, call, "version \(entry.version) has two different values (V2)")
         }
         keys[key, default: KeyHistory()].values[entry.version] = entry.value
         if let expiry = entry.expiry, expiry + skew < call.began {
-            complain(number, call, "a value that expired at \(expiry.milliseconds)")
+            complain(number, call, "read a value that expired at \(expiry.milliseconds)")
         }
         guard call.operation.isCertain else { return }
         if entry.version < call.floor {
-            complain(number, call, "read \(entry.version), older than \(call.floor) (W2, R2, R4)")
+            complain(number, call, "stale read: \(entry.version) is older than \(call.floor) (W2, R2, R4)")
         }
         guard call.operation.level != .one else { return }
         if call.gone > .zero, entry.version <= call.gone {
-            complain(number, call, "read \(entry.version), which had been found deleted (R2, T4)")
+            complain(number, call, "read \(entry.version), which an earlier read found deleted (R2, T4)")
         }
         raise(key, to: entry.version)
     }
@@ -226,15 +235,15 @@ extension HistoryChecker {
     private mutating func checkOrigin(of entry: Entry, _ number: Int, _ call: Call) {
         guard let writer = writers[Text(bytes: entry.value)],
             calls[writer].operation.key == call.operation.key
-        else { return complain(number, call, "a value that nobody wrote to this key") }
+        else { return complain(number, call, "read a value that was never written to this key") }
         seen.insert(writer)
         if denied.contains(writer) {
-            complain(number, call, "a value whose writer was told that nothing was written (W4)")
+            complain(number, call, "aborted read: the value's write failed with \"nothing was written\" (W4)")
         }
     }
 
-    /// No value is right only when a delete or an expiry at or above the floor explains it, or
-    /// nothing was certain.
+    /// Checks a read that found no value. That is valid only if no version was committed, or if a
+    /// delete or expiry at or above the committed version explains it.
     private mutating func readNothing(_ number: Int, _ call: Call, at time: WallTime) {
         guard call.operation.isCertain, call.floor > .zero else { return }
         guard !allowsEviction else { return }
@@ -244,9 +253,10 @@ extension HistoryChecker {
             return eraser.expiry.map { $0 <= time + skew } ?? true
         }
         guard !reasons.isEmpty else {
-            return complain(number, call, "read nothing, yet \(call.floor) was certain (W2, R2)")
+            return complain(number, call, "lost write: read no value, but \(call.floor) was committed (W2, R2)")
         }
-        // For another clock what has expired may live a little longer.
+        // Only deletes are final: an expired value may still be visible on a node whose clock is
+        // behind.
         guard call.operation.level != .one, reasons.allSatisfy({ $0.expiry == nil }) else { return }
         let gone = keys[key]?.gone ?? .zero
         keys[key]?.gone = max(gone, call.floor)
@@ -257,14 +267,14 @@ extension HistoryChecker {
     ) {
         let key = call.operation.key
         guard receipt.version > .zero else {
-            // There was nothing to expire, or nothing to change about it: a read, and no write.
+            // The expire command changed nothing, so it counts as a read.
             if !receipt.existed { readNothing(number, call, at: time) }
             return forgetEraser(number, key)
         }
         settleEraser(number, key, receipt.version)
         let needed = call.operation.level.needed(of: receipt.owners)
         if receipt.acks < needed || receipt.acks > receipt.owners {
-            complain(number, call, "\(receipt.acks) acks of \(receipt.owners) owners (W1)")
+            complain(number, call, "invalid ack count: \(receipt.acks) of \(receipt.owners) owners (W1)")
         }
         guard call.operation.level != .one else { return }
         wrote(receipt.version, number, call)
@@ -272,7 +282,8 @@ extension HistoryChecker {
 
     private mutating func wrote(_ version: Version, _ number: Int, _ call: Call) {
         if version <= call.floor {
-            complain(number, call, "written as \(version), not above \(call.floor) (W2)")
+            complain(number, call, "write got version \(version), which is not above the committed"
+                + " \(call.floor) (W2)")
         }
         raise(call.operation.key, to: version)
     }
@@ -286,7 +297,7 @@ extension HistoryChecker {
             }
             denied.insert(number)
             if seen.contains(number) {
-                complain(number, call, "was read and is now said not to be written (W4)")
+                complain(number, call, "write failed with \"nothing was written\", but its value has been read (W4)")
             }
         } else if let version = failure.version {
             settleEraser(number, call.operation.key, version)
@@ -320,8 +331,8 @@ extension HistoryChecker.Operation {
     }
 }
 
-/// Every history of reads, writes and deletes of one key at QUORUM is that of one register in one
-/// place, with each write counted once at most.
+/// Linearizability check: the QUORUM reads, writes and deletes of a key must behave like operations
+/// on a single register, with each write applied at most once.
 extension HistoryChecker {
     private mutating func note(_ operation: Operation, _ number: Int, after earlier: Int?) {
         moment += 2
@@ -335,7 +346,8 @@ extension HistoryChecker {
             return
         }
         guard operation.level != .one, !allowsEviction else {
-            // A read at ONE changes nothing and promises little.
+            // Reads at ONE may be stale and are ignored. A write at ONE, or any write when eviction
+            // is on, excludes the key from the check.
             if effect != nil { registers[operation.key] = .some(nil) }
             return
         }
@@ -361,17 +373,17 @@ extension HistoryChecker {
         }
     }
 
-    /// How many keys were judged by their values.
+    /// Number of keys covered by the linearizability check.
     package var judgedKeys: Int { registers.values.count { $0 != nil } }
 
-    /// Once all calls are over.
+    /// Checks each key's history for linearizability. Call this after all operations have
+    /// completed.
     package mutating func judgeValues() {
         for (key, register) in registers.sorted(by: { $0.key < $1.key }) {
             guard let register, let number = register.firstUnexplained() else { continue }
             complain(
                 number, calls[number],
-                "no order of all calls of \(key) explains its answer, with each write once at most"
-                    + " (W2):\n    " + register.story(until: number).joined(separator: "\n    "))
+                "the history of \(key) is not linearizable (W2):\n    " + register.story(until: number).joined(separator: "\n    "))
         }
     }
 }

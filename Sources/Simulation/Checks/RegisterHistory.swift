@@ -1,29 +1,33 @@
 import GrepvineEngine
 import GrepvineScan
 
-/// What clients read from and wrote to one key, judged by its values alone: there must be one order
-/// of all calls that explains each answer, in which every call lies between its beginning and its
-/// end and every write takes effect once at most. Versions play no part, because the second effect
-/// of a write has a version of its own.
+/// Linearizability checker for the history of one key. Some total order of the calls must explain
+/// every reply, with each call taking effect between its invocation and its completion and each
+/// write applied at most once. The check uses values and not versions, because a write that is
+/// wrongly applied twice gets a new version.
 ///
-/// The search follows the calls in time and keeps every state that the key may be in (just-in-time
-/// linearisation, Lowe 2017).
+/// The search processes the calls in time order and tracks every possible state of the key
+/// (just-in-time linearization, Lowe 2017).
 package struct RegisterHistory {
+    /// An operation on the register. Values are identified by the number of the call that wrote
+    /// them.
     package enum Effect: Hashable, Sendable {
-        /// The number of the call that wrote the value; nil for no value.
+        /// A read, with the number of the call that wrote the value, or nil if it found none.
         case read(Int?)
-        /// The number of this call; nil for a delete.
+        /// A write, with its own call number, or nil for a delete.
         case write(Int?)
-        /// An operation that wrote the number of this call where it found the other one.
+        /// An atomic read and write: it read the value of call `found` and wrote its own call
+        /// number.
         case exchange(found: Int?, Int)
     }
 
+    /// An operation with its invocation and completion times.
     private struct Call {
         var effect: Effect?
         let began: Int
-        /// Nil while nobody knows whether it took effect, or will.
+        /// The completion time; nil while the outcome is unknown.
         var ended: Int?
-        /// The call before it on the same connection.
+        /// The preceding call on the same connection.
         let after: Int?
     }
 
@@ -33,9 +37,8 @@ package struct RegisterHistory {
 
     package var isEmpty: Bool { calls.isEmpty }
 
-    /// - Parameters:
-    ///   - effect: nil for a read.
-    ///   - moment: counts all beginnings and ends.
+    /// Records the invocation of a call. `effect` is nil for a read, and the time is a counter of
+    /// all invocations and completions.
     package mutating func begin(_ call: Int, _ effect: Effect?, at moment: Int, after: Int?) {
         calls[call] = Call(effect: effect, began: moment, after: after)
     }
@@ -45,10 +48,10 @@ package struct RegisterHistory {
         calls[call]?.ended = moment
     }
 
-    /// Forgets a call that had no effect and never will.
+    /// Removes a call that definitely failed.
     package mutating func forget(_ call: Int) { calls[call] = nil }
 
-    /// The first call that no order explains; nil when one explains all.
+    /// Returns the first call that cannot be linearized, or nil if the history is linearizable.
     package func firstUnexplained() -> Int? {
         var search = Search()
         for (moment, call, isEnd) in events(&search) {
@@ -61,30 +64,30 @@ package struct RegisterHistory {
         return nil
     }
 
-    /// What happened to the key before the end of this call, latest last: who reads of a failure
-    /// begins here.
+    /// Describes the last 20 calls invoked before this call completed, oldest first, for a failure
+    /// report.
     package func story(until number: Int) -> [String] {
         guard let end = calls[number]?.ended else { return [] }
         let earlier = calls.filter { $0.value.began < end }
             .sorted { $0.value.began < $1.value.began }
         return earlier.suffix(20).map { number, call in
-            let effect = call.effect.map { "\($0)" } ?? "read, no answer"
+            let effect = call.effect.map { "\($0)" } ?? "read, no reply"
             let ended = call.ended.map { "\($0)" } ?? "?"
             return "call \(number) from \(call.began) to \(ended): \(effect)"
         }
     }
 
-    /// The last call before this one on the same connection that ended in an answer: what nobody
-    /// knows of may happen later.
+    /// Returns the last completed call that precedes `call` on its connection. Calls with unknown
+    /// outcomes are skipped, because they may take effect later.
     private func certain(before call: Call) -> Int? {
         var earlier = call.after
         while let number = earlier, calls[number]?.ended == nil { earlier = calls[number]?.after }
         return earlier
     }
 
-    /// Beginnings and ends in their order. A write of which nobody knows counts only if it was
-    /// read, and then it happened before that read ended; a delete of which nobody knows may have
-    /// happened at any time.
+    /// Returns all invocations and completions in time order. A write with an unknown outcome is
+    /// included only if its value was read, and then completes before that read. A delete with an
+    /// unknown outcome may take effect at any time after its invocation.
     private func events(_ search: inout Search) -> [(moment: Int, call: Int, isEnd: Bool)] {
         var firstReads: [Int: Int] = [:]
         for case let call in calls.values {
@@ -101,7 +104,8 @@ package struct RegisterHistory {
                     search.looseDeletes.append(call.began)
                     continue
                 }
-                // Just before the read, whose end is a moment of its own.
+                // Complete the write just before the read. Event times are two apart, so this time
+                // is unused.
                 guard let read = firstReads[number] else { continue }
                 ended = read - 1
             }
@@ -118,23 +122,25 @@ package struct RegisterHistory {
     }
 }
 
-/// The states that the key may be in after the calls so far.
+/// The set of states that the register can be in after the events processed so far.
 private struct Search {
+    /// A call that the linearization must include.
     struct Known {
         let effect: RegisterHistory.Effect
         let after: Int?
     }
 
+    /// The register's value and the pending calls that have been linearized.
     struct State: Hashable {
         var value: Int?
-        /// Which of the open calls have taken effect.
+        /// Bit mask of the pending calls that have taken effect.
         var done: UInt64 = 0
     }
 
     var calls: [Int: Known] = [:]
-    /// When deletes began of which nobody knows whether and when they took effect.
+    /// Invocation times of the deletes whose outcome is unknown.
     var looseDeletes: [Int] = []
-    /// Each with the fewest loose deletes that lead to it.
+    /// The possible states, each with the fewest indeterminate deletes needed to reach it.
     private var states: [State: Int] = [State(): 0]
     private var open: [Int?] = []
     private var now = 0
@@ -146,10 +152,11 @@ private struct Search {
         } else {
             open.append(call)
         }
-        precondition(open.count <= 64, "more than 64 calls of one key at a time")
+        precondition(open.count <= 64, "more than 64 concurrent calls on one key")
     }
 
-    /// False when no state lets the call have happened by now.
+    /// Processes the completion of a call. Returns false if the call cannot be linearized from any
+    /// state.
     mutating func end(_ call: Int, at moment: Int) -> Bool {
         now = moment
         guard let place = open.firstIndex(of: call) else { return true }
@@ -201,7 +208,7 @@ private struct Search {
         return next
     }
 
-    /// The call before on the same connection has begun and not taken effect.
+    /// Returns whether `call` has been invoked but has not yet taken effect in `state`.
     private func isOpen(_ call: Int?, in state: State) -> Bool {
         guard let call, let place = open.firstIndex(of: call) else { return false }
         return state.done & UInt64(1) << UInt64(place) == 0
@@ -209,7 +216,7 @@ private struct Search {
 }
 
 extension RegisterHistory.Effect {
-    /// The call whose value it found.
+    /// The number of the call whose value this operation read.
     fileprivate var found: Int? {
         switch self {
         case .read(let value), .exchange(let value, _): value

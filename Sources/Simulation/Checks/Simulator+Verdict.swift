@@ -2,10 +2,11 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 
-/// What must hold of the cluster itself, beside what its clients saw.
+/// Checks invariants of the cluster's internal state, and the results of greps.
 extension Simulator {
-    /// An ack says that an owner holds the version (W1). At the moment of the answer each of them
-    /// does, or holds a newer one, or lost its memory since the call began.
+    /// Checks that every ack of a write is backed by an owner (W1). When the reply is sent, each
+    /// acknowledging owner must hold that version or a newer one, unless it has crashed since the
+    /// call was invoked.
     func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: Call, _ number: Int) {
         guard receipt.version > .zero,
             let topology = machines[call.machine].process?.node.topology
@@ -19,8 +20,8 @@ extension Simulator {
         }
         if possible < receipt.acks {
             complaints.append(
-                "call \(number) of \(key): \(receipt.acks) acks, but \(possible) owners can hold"
-                    + " \(receipt.version) (W1)")
+                "call \(number) on \(key): \(receipt.acks) acks, but at most \(possible)"
+                    + " owners hold \(receipt.version) (W1)")
         }
     }
 
@@ -34,7 +35,8 @@ extension Simulator {
             let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))
             let record = process.node.store.find(bytes, hash)
             if let record, record.version >= version { return true }
-            // It may have gone for room, or have been held behind a stable fence, by now.
+            // The record may since have been evicted, or deleted and purged below the stable purge
+            // horizon.
             let limit = process.node.store.evictionLimit(of: bytes, Partition(of: key))
             if let limit, limit >= version.clock { return true }
             return record == nil
@@ -42,48 +44,49 @@ extension Simulator {
         }
     }
 
-    /// Why the cluster has not come to rest; nil when it has.
+    /// Returns the reason why the cluster is not yet quiescent and converged, or nil if it is.
     func unrest() -> String? {
         for machine in machines {
             guard let process = machine.process else { return "n\(machine.index) is down" }
             if let reason = unrest(of: process.node) { return "n\(machine.index) \(reason)" }
         }
-        if let call = calls.firstIndex(where: { !$0.isOver }) { return "call \(call) waits" }
+        if let call = calls.firstIndex(where: { !$0.isOver }) { return "call \(call) is still in flight" }
         return difference()
     }
 
     private func unrest(of node: borrowing Node) -> String? {
-        guard let topology = node.topology else { return "belongs to no cluster" }
+        guard let topology = node.topology else { return "has not joined a cluster" }
         if topology.digest != machines[0].process?.node.topology?.digest {
-            return "has another topology than n0"
+            return "has a different topology from n0"
         }
         if node.replica.unsynced > 0 { return "is recovering \(node.replica.unsynced) partitions" }
         for status in node.members() where status.liveness != .alive {
-            return "takes \(status.name) for \(status.liveness.rawValue)"
+            return "considers \(status.name) \(status.liveness.rawValue)"
         }
         if node.members().count != machines.count { return "sees \(node.members().count) members" }
         let tombstones = node.store.statistics.tombstones
         if tombstones > 0 { return "holds \(tombstones) tombstones" }
         if node.pendingWork != PendingWork() { return "has pending \(node.pendingWork)" }
         let full = node.peers.all.filter { !$0.outbox.isEmpty }
-        return full.isEmpty ? nil : "has frames for \(full[0].name)"
+        return full.isEmpty ? nil : "has unsent frames for \(full[0].name)"
     }
 
-    /// Values that the lives at the end had let go of.
-    /// Values that left memory, and are on the disk.
+    /// Number of values that the running processes have spilled to disk.
     var coolings: Int {
         machines.reduce(0) { sum, machine in
             sum + Int(machine.process?.node.store.statistics.evictions.cooled ?? 0)
         }
     }
 
+    /// Number of values that the running processes have evicted.
     var evictions: Int {
         machines.reduce(0) { sum, machine in
             sum + Int(machine.process?.node.store.statistics.evictions.all ?? 0)
         }
     }
 
-    /// All owners of a partition hold the same.
+    /// Describes the first partition whose replicas differ, or returns nil if all replicas are in
+    /// sync.
     func difference() -> String? {
         guard let topology = machines[0].process?.node.topology else { return nil }
         for partition in Partition.all {
@@ -97,14 +100,14 @@ extension Simulator {
                 }
                 guard digest != .empty else { continue }
                 if contents(of: partition, owner) != contents(of: partition, owners[0]) {
-                    return "partition \(partition) has equal digests and differs"
+                    return "partition \(partition) has equal digests but different records"
                 }
             }
         }
         return nil
     }
 
-    /// Records by key, with what has expired as the tombstone that it counts as.
+    /// Returns a partition's records sorted by key, with expired values converted to tombstones.
     private func contents(of partition: Partition, _ process: Process) -> [Record] {
         var records: [Record] = []
         _ = process.node.store.scan(in: partition) { view in
@@ -119,7 +122,8 @@ extension Simulator {
         return records.sorted { $0.key < $1.key }
     }
 
-    /// Everybody is asked for everything; then greps must find exactly what reads found.
+    /// Reads every key at QUORUM after the faults have ended, checks that a grep on each node
+    /// agrees with those reads, and runs the final history checks.
     func finalReads() {
         isFinal = true
         for (index, key) in workload.keys.enumerated() {
@@ -135,7 +139,7 @@ extension Simulator {
         }
         run(until: now + 5_000_000_000)
         for number in calls.indices where !calls[number].isOver {
-            complaints.append("call \(number) was not answered after the faults")
+            complaints.append("call \(number) got no reply after the faults")
         }
         checker.judgeValues()
         judgeLedger()
@@ -143,27 +147,27 @@ extension Simulator {
 
     func judge(_ grep: Call.Grep, _ summary: GrepSummary) {
         let name = "grep for \(grep.query.pattern)"
-        if !summary.isComplete { complaints.append("\(name) is not complete after the faults") }
+        if !summary.isComplete { complaints.append("\(name) is incomplete after the faults") }
         let pattern = Array(grep.query.pattern.utf8)
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
         for key in workload.keys {
             let entry = finalEntries[key] ?? nil
-            // What is about to expire may be found or not.
+            // Skip values with an expiry, which may expire between the read and the grep.
             if entry?.expiry != nil { continue }
             let lines = (entry?.value ?? []).split(separator: 10).count {
                 Self.holds($0, pattern)
             }
             if hits[key]?.matchingLines ?? 0 != lines {
                 complaints.append(
-                    "\(name) found \(hits[key]?.matchingLines ?? 0) lines in \(key) that has"
-                        + " \(lines) (G1)")
+                    "\(name) found \(hits[key]?.matchingLines ?? 0) lines in \(key),"
+                        + " expected \(lines) (G1)")
             } else if let hit = hits[key], hit.version != entry?.version {
-                complaints.append("\(name) found an old version of \(key)")
+                complaints.append("\(name) found a stale version of \(key)")
             }
         }
     }
 
-    /// As plain as can be, and many times faster than `contains`, which is made of generic parts.
+    /// Naive substring search, which is many times faster than the generic `contains`.
     private static func holds(_ line: ArraySlice<UInt8>, _ pattern: [UInt8]) -> Bool {
         line.withUnsafeBufferPointer { line in
             guard line.count >= pattern.count else { return false }
@@ -173,7 +177,7 @@ extension Simulator {
         }
     }
 
-    /// A grep that is whole tells of every key of which it named what is certain.
+    /// Checks a complete grep as a read of each key for which it passed a minimum version.
     func checkReads(_ grep: Call.Grep, _ summary: GrepSummary) {
         guard summary.isComplete else { return }
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
@@ -188,12 +192,13 @@ extension Simulator {
         wholeReads += grep.reads.isEmpty ? 0 : 1
     }
 
-    /// Hits while faults are on may be old, but somebody wrote them.
+    /// Checks that each hit comes from a value that a client wrote. Hits may be stale while faults
+    /// are active.
     func checkOrigin(of hits: [DocumentHit], _ call: Int) {
         for hit in hits where !Ledger.owns(hit.key) {
             for line in hit.lines where line.number == 1 {
                 if !checker.wasBegun(line.text, of: hit.key) {
-                    complaints.append("grep \(call): nobody wrote what it found in \(hit.key)")
+                    complaints.append("grep \(call): found a value that was never written to \(hit.key)")
                 }
             }
         }

@@ -1,9 +1,10 @@
 import GrepvineEngine
 
-/// What will happen, ordered by time and then by the order of scheduling: a binary heap, so that
-/// equal times never depend on anything but the run itself.
+/// Priority queue of scheduled events, implemented as a binary heap. Events are ordered by time and
+/// then by insertion order, so ties are broken deterministically.
 struct EventQueue<Event> {
-    /// What the heap moves: events are large and stay where they are.
+    /// A heap element. It refers to its event by slot, because events are too large to move
+    /// cheaply.
     private struct Entry {
         let time: Int64
         let sequence: UInt64
@@ -16,13 +17,13 @@ struct EventQueue<Event> {
 
     private var heap: [Entry] = []
     private var events: [Event?] = []
-    /// Places of events that have happened.
+    /// Reusable slots in `events`.
     private var free: [Int] = []
     private var scheduled: UInt64 = 0
 
     var count: Int { heap.count }
 
-    /// Nanoseconds of the first event; nil when there is none.
+    /// Time of the next event in nanoseconds; nil if the queue is empty.
     var nextTime: Int64? { heap.first?.time }
 
     mutating func add(_ event: Event, at time: Int64) {

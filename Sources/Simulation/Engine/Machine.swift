@@ -4,25 +4,27 @@ import GrepvineFrontends
 import GrepvineScan
 import GrepvineTransport
 
-/// What stays when a node is killed: its place in the network, its clock, its disk.
+/// A simulated host. It holds the state that survives a crash of its node: network address, clock
+/// and disk.
 final class Machine {
     let index: Int
     var configuration: NodeConfiguration
-    /// The id of a node without a disk: the same after every start (S1).
+    /// The node ID to use without persisted state. It is the same after every restart (S1).
     let id: NodeID
     let hasDisk: Bool
     var disk: PersistentState?
-    /// The files of its node's records; nil for a node that has them in memory only.
+    /// The disk with the node's write-ahead log; nil if records are kept only in memory.
     var records: SimulatedDisk?
-    /// How far the wall clock is ahead of true time, or was when it began to drift.
+    /// Offset of the wall clock from true time, excluding drift.
     var skew: Duration
-    /// Seconds that the wall clock gains in each second, and since when.
+    /// Clock drift in seconds gained per second, and the time in nanoseconds at which it started.
     var drift: (rate: Double, since: Int64) = (0, 0)
-    /// The node that runs; nil while it is down.
+    /// The running process; nil while the node is down.
     var process: Process?
-    /// How often it was started.
+    /// The number of the current boot, counting from 1.
     var life = 0
-    /// Stopped as by SIGSTOP: time goes on, what arrives waits in `backlog`.
+    /// Whether the process is paused as if by SIGSTOP. Time continues, and its events queue up in
+    /// `backlog`.
     var isPaused = false
     var backlog: [Occurrence] = []
 
@@ -38,39 +40,40 @@ final class Machine {
 
     var name: String { configuration.name }
 
-    /// How far the wall clock is ahead at `now`, in nanoseconds of true time.
+    /// Returns how far the wall clock is ahead at `now`, the true time in nanoseconds.
     func clockError(at now: Int64) -> Duration {
         guard drift.rate != 0 else { return skew }
         return skew + .nanoseconds(Int64(Double(now - drift.since) * drift.rate))
     }
 
-    /// Sets the wall clock, which runs well again.
+    /// Sets the wall clock's offset and stops any drift.
     func setClock(ahead: Duration) {
         skew = ahead
         drift = (0, 0)
     }
 
-    /// Up with everything that it ever acknowledged.
+    /// Whether the node is running, has joined the cluster and has recovered all its partitions.
     var isWhole: Bool {
         guard let process else { return false }
         return process.node.topology != nil && process.node.replica.unsynced == 0
     }
 }
 
-/// One life of a node with what its runtime keeps for it.
+/// One boot of a node: its state machine and the runtime state that is lost in a crash.
 final class Process {
     var node: Node
     /// The gossip keys; nil without encryption.
     let vault: KeyVault?
-    /// Connections to peers that the node wants.
+    /// Outbound connections, by peer.
     var links: [NodeID: Link] = [:]
-    /// What its search thread has under way.
+    /// The searches in progress on the simulated search thread.
     var searches = SearchRuns()
-    /// That thread has its turn already.
+    /// Whether the next step of the search thread is already scheduled.
     var isSearchDue = false
-    /// The earliest wake that is scheduled.
+    /// Time of the earliest scheduled timer event, in nanoseconds.
     var wakeTime: Int64?
 
+    /// State of the outbound connection to one peer.
     struct Link {
         let address: Address
         var connection: SimulatedConnection?
@@ -89,8 +92,7 @@ final class Process {
     }
 }
 
-/// A stream of frames from one node to another, with the sessions that real connections have at
-/// their ends.
+/// A simulated TCP connection between two nodes, with the production session types at both ends.
 final class SimulatedConnection {
     let caller: (machine: Int, life: Int, peer: NodeID)
     let callee: (machine: Int, life: Int)
@@ -100,7 +102,7 @@ final class SimulatedConnection {
     var answers = IOBuffer()
     var isCallerOpen = true
     var isCalleeOpen = true
-    /// When the last frame arrives, either way.
+    /// Arrival time of the last in-order frame, in either direction.
     var lastArrival: Int64 = 0
 
     init(
@@ -114,33 +116,34 @@ final class SimulatedConnection {
     }
 }
 
-/// Everything that can happen in a simulation.
+/// An event in the simulator's queue: a timer, a message delivery, a client action or a fault.
 enum Occurrence {
     case wake(machine: Int, life: Int)
     case datagram([UInt8], from: Int, to: Int)
-    /// Whole frames on a connection, to the callee or back.
+    /// Complete frames arrive at one end of a connection.
     case frames([UInt8], SimulatedConnection, toCallee: Bool)
     case connect(machine: Int, life: Int, peer: NodeID)
-    /// The greeting must have come by now.
+    /// The handshake of a connection times out.
     case greetingDue(SimulatedConnection)
-    /// The caller, or the callee, hears that the connection is over.
+    /// The calling node learns that the connection has closed. The next case is the same for the
+    /// called node.
     case broken(SimulatedConnection)
     case hungUp(SimulatedConnection)
     case search(machine: Int, life: Int)
     case index(machine: Int, life: Int, IndexTask)
-    /// A client's request, or its going away, reaches the node.
+    /// A client's request reaches a node.
     case request(machine: Int, operation: Int)
     case departure(machine: Int, life: Int, session: UInt64)
-    /// The node's answer reaches the client.
+    /// A node's response reaches the client.
     case response(Int, Response)
     case client(Int)
     case patienceOver(Int)
     case fault(Int)
-    /// All machines lose their power, and one gets it back.
+    /// All machines lose power. Each restarts with its own `powerOn` event.
     case blackout
     case power(machine: Int)
 
-    /// The machine that must run for this to be taken in.
+    /// The machine that handles this event; nil for client and fault events.
     var machine: Int? {
         switch self {
         case .request(let machine, _), .wake(let machine, _), .connect(let machine, _, _),

@@ -2,10 +2,11 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 
-/// The disk of one machine with the files of its node's records: what was written is there after
-/// the end of the process, and what was synced also after that of the machine.
+/// A simulated disk with a node's write-ahead log and checkpoint. Written data survives a process
+/// crash, but only synced data is sure to survive a power failure.
 final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
-    // Sendable: a simulation has one thread.
+    // Sendable: a simulation is single-threaded.
+    /// The contents of one log file and the length of its synced prefix.
     private struct File {
         let capacity: Int
         var bytes: [UInt8] = []
@@ -14,12 +15,12 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
 
     private var files: [UInt64: File] = [:]
     private var marks: KeptMarks?
-    /// Everything is synced before anything leaves.
+    /// Whether every write is synced before output is sent, as with `--fsync always`.
     let isSynced: Bool
-    /// Another one after each time that the power was lost.
+    /// The machine's boot ID, which changes after each power failure.
     private var start: [UInt8] = [1]
 
-    /// The disk writes what it likes first, in pieces of so many bytes.
+    /// Bytes per sector. Unsynced sectors reach the disk in any order.
     private static let block = 512
 
     init(isSynced: Bool) { self.isSynced = isSynced }
@@ -29,7 +30,8 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
         return true
     }
 
-    /// The memory stays, for the store counts it no more, and nobody can tell.
+    /// Simulates spilling a segment. The bytes stay in memory, which the store cannot observe
+    /// because it stops counting them.
     func cool(_ serial: UInt64, _ segment: MemorySegment) -> Bool { files[serial] != nil }
 
     var refuses: Bool { false }
@@ -41,7 +43,7 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
         return true
     }
 
-    /// As the server's runtime does it before anything leaves.
+    /// Writes appended records to the log, as the server does before it sends output.
     func write(_ node: inout Node) {
         guard node.hasUnkept else { return }
         node.keepAll { serial, offset, bytes in
@@ -59,9 +61,9 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
         }
     }
 
-    /// Files go once it is kept which records are dead.
+    /// Syncs the log, writes a checkpoint and deletes the files that it makes obsolete.
     ///
-    /// - Parameter leavesFiles: the process ends before it can delete them.
+    /// - Parameter leavesFiles: Simulates a crash between the checkpoint and the deletion.
     func keepMarks(of node: inout Node, leavesFiles: Bool, now: Moment) {
         write(&node)
         sync()
@@ -73,7 +75,7 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
         node.marksWereKept(taken.noted)
     }
 
-    /// What was not synced is there in part.
+    /// Simulates a power failure by zeroing a random half of the unsynced sectors.
     func losePower(_ dice: inout SeededGenerator) {
         start[0] &+= 1
         for serial in files.keys.sorted() {
@@ -87,13 +89,13 @@ final class SimulatedDisk: SegmentKeeper, @unchecked Sendable {
         }
     }
 
-    /// What the next start of the node finds.
+    /// Returns the persisted state that a restarting node loads.
     func read() -> KeptRecords? {
         guard let marks else { return nil }
         files = files.filter { !marks.isLeftOver($0.key) && !$0.value.bytes.isEmpty }
         let segments = files.sorted { $0.key < $1.key }.map { serial, file in
             guard let segment = MemorySegment(bytes: file.capacity + MemorySegment.padding) else {
-                preconditionFailure("no memory for a segment of \(file.capacity) bytes")
+                preconditionFailure("cannot allocate a segment of \(file.capacity) bytes")
             }
             segment.room.copyBytes(from: file.bytes)
             return KeptSegment(serial: serial, segment: segment)

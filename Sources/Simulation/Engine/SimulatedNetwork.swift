@@ -1,17 +1,17 @@
 import GrepvineDistCore
 
-/// How messages travel between machines. It holds no messages: it says when each copy of one
-/// arrives, if any does. Frames obey it like datagrams do, which is harsher than TCP: a partition
-/// breaks no connection, it swallows what is sent.
+/// Model of the network between machines. It stores no messages; it only decides whether and when
+/// each copy of a message arrives. Frames are treated like datagrams, which is harsher than TCP: a
+/// partition silently drops frames without breaking the connection.
 package struct SimulatedNetwork {
-    /// What goes wrong on every way.
+    /// Fault probabilities that apply to all links.
     package struct Conditions: Hashable {
-        /// Chances of one message, 0 to 1.
+        /// Probability, from 0 to 1, that a message is dropped.
         package var loss = 0.0
         package var duplication = 0.0
-        /// Chance of a frame to take its own time instead of waiting for those before it.
+        /// Probability that a frame may overtake earlier frames on its connection.
         package var reordering = 0.0
-        /// Chance of a message to take up to `longDelay`.
+        /// Probability that a message gets an extra delay of up to `longDelay`.
         package var slowness = 0.0
         package var longDelay = Duration.milliseconds(400)
 
@@ -22,9 +22,9 @@ package struct SimulatedNetwork {
     package var conditions = Conditions()
     package private(set) var lost = 0
     package private(set) var duplicated = 0
-    /// Usual delay of each way, in nanoseconds.
+    /// Base latency of each directed link, in nanoseconds.
     private var delays: [Int64]
-    /// How many reasons there are for a way to be blocked.
+    /// Number of active faults that block each directed link.
     private var blocks: [Int]
     private var dice: SeededGenerator
 
@@ -43,7 +43,7 @@ package struct SimulatedNetwork {
         blocks[source * count + target] > 0
     }
 
-    /// Blocks one direction. Several reasons may; each must be taken back.
+    /// Blocks one direction of a link. Calls nest, so each needs a matching `unblock`.
     package mutating func block(from source: Int, to target: Int) {
         blocks[source * count + target] += 1
     }
@@ -53,14 +53,14 @@ package struct SimulatedNetwork {
         blocks[source * count + target] -= 1
     }
 
-    /// Everything is well again.
+    /// Removes all blocks and resets all fault probabilities.
     package mutating func heal() {
         blocks = Array(repeating: 0, count: count * count)
         conditions = Conditions()
     }
 
-    /// Delays of the copies that arrive, in nanoseconds, and whether they keep their place in a
-    /// stream. Empty when the message is lost.
+    /// Decides how a message is delivered. Returns each copy's delay in nanoseconds and whether the
+    /// copy keeps its order on a connection. The result is empty if the message is dropped.
     package mutating func copies(
         from source: Int, to target: Int
     ) -> [(delay: Int64, keepsOrder: Bool)] {

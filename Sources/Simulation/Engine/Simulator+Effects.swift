@@ -4,7 +4,8 @@ import GrepvineFrontends
 import GrepvineScan
 import GrepvineTransport
 
-/// Does what a server's runtime does with effects and frames, on virtual things.
+/// Executes a node's effects and sends its frames on the simulated network and disk, as the server
+/// does on real ones.
 extension Simulator {
     func settle(_ machine: Machine) {
         guard let process = machine.process else { return }
@@ -13,7 +14,8 @@ extension Simulator {
                 records.write(&process.node)
             }
             if process.node.needsMarks { keepMarks(of: machine, leavesFiles: false) }
-            // Now and then, as the server's runtime does it, and sometimes just before its end.
+            // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as
+            // a crash would.
             switch Int.random(in: 0..<100, using: &dice) {
             case 0: keepMarks(of: machine, leavesFiles: Bool.random(using: &dice))
             case 1..<20: records.sync()
@@ -55,7 +57,7 @@ extension Simulator {
             guard let report = process.searches.cancel(id) else { return }
             process.node.handle(.searched(report), at: moment(machine))
         case .index(let task):
-            // A fifth of a second for a full segment; nothing rolls dice for it.
+            // Indexing takes a fixed 200 ms, as for a full segment, and consumes no random numbers.
             queue.add(
                 .index(machine: machine.index, life: machine.life, task), at: now + 200_000_000)
         case .persist(let state): if machine.hasDisk { machine.disk = state }
@@ -83,7 +85,7 @@ extension Simulator {
         queue.add(.search(machine: machine.index, life: machine.life), at: now + delay)
     }
 
-    /// The index thread of a machine is done.
+    /// Runs an index task and delivers its result to the node.
     func index(_ index: Int, life: Int, _ task: IndexTask) {
         guard life == machines[index].life, machines[index].process != nil else { return }
         let report = task.run(in: indexWorkspace)
@@ -103,7 +105,7 @@ extension Simulator {
     private func sendFrames(of machine: Machine, _ process: Process) {
         for peer in process.node.peers.all where !peer.outbox.isEmpty {
             let connection = process.links[peer.id]?.connection
-            // Answers to whoever has called wait for the way back.
+            // Replies to a peer that has connected wait until the reverse connection is up.
             if peer.isAwaited, connection?.link.state != .up { continue }
             peer.outbox.drain { bytes in
                 guard let connection, connection.link.state == .up else { return }
@@ -112,13 +114,13 @@ extension Simulator {
         }
     }
 
-    /// Whole frames, one by one: each has its own fate on the way.
+    /// Splits `bytes` into frames, so that each can be dropped or delayed independently.
     private func cut(_ bytes: UnsafeRawBufferPointer, _ send: ([UInt8]) -> Void) {
         let decoder = FrameDecoder(limit: FrameHeader.longestFrame)
         var rest = bytes
         while !rest.isEmpty {
             guard case .frame(_, _, let length) = decoder.decode(rest) else {
-                complaints.append("a node put something into an outbox that is no frame")
+                complaints.append("a node's outbox contains an invalid frame")
                 return
             }
             send(Array(rest[..<(rest.startIndex + length)]))
@@ -137,9 +139,9 @@ extension Simulator {
         let ends = (connection.caller.machine, connection.callee.machine)
         let (source, target) = toCallee ? ends : (ends.1, ends.0)
         var copies = network.copies(from: source, to: target)
-        // A stream delivers each frame at most once. Most frames may come twice all the same; but
-        // that an owner's refusal of a write is its last word rests on it (W4). Writes that are
-        // sent again are retries, and there are plenty of those.
+        // TCP delivers each frame at most once. Most frames tolerate duplication anyway, but writes
+        // do not: reporting "nothing was written" relies on an owner's rejection being final (W4).
+        // Retries already cover writes that are sent twice.
         if copies.count > 1, isWrite(bytes) { copies.removeLast() }
         for copy in copies {
             var time = now + copy.delay

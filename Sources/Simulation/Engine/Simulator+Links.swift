@@ -3,7 +3,7 @@ import GrepvineEngine
 import GrepvineFrontends
 import GrepvineTransport
 
-/// Connections as the server's runtime keeps them, with its own sessions at both ends.
+/// Simulates the server's connections between peers, using the production sessions at both ends.
 extension Simulator {
     func want(_ peers: [Peer], _ machine: Machine, _ process: Process) {
         let ids = Set(peers.map(\.id))
@@ -39,7 +39,7 @@ extension Simulator {
         else { return }
         process.links[peer]?.isTrying = false
         guard link.connection == nil else { return }
-        // A lost SYN is noticed late, a closed port at once.
+        // A lost SYN is detected only after a timeout, but a closed port is detected immediately.
         if network.isBlocked(from: index, to: target) || network.isBlocked(from: target, to: index)
         {
             return failed(peer, machine, process, after: 1_000_000_000)
@@ -58,7 +58,8 @@ extension Simulator {
         queue.add(.greetingDue(connection), at: now + 1_000_000_000)
     }
 
-    /// 50 ms, doubling to 1 s, as in the server.
+    /// Reports the link as down and reconnects with exponential backoff from 50 ms to 1 s, as the
+    /// server does.
     private func failed(_ peer: NodeID, _ machine: Machine, _ process: Process, after delay: Int64)
     {
         drive(machine.index) { $0.handle(.linkDown(peer), at: $1) }
@@ -80,7 +81,7 @@ extension Simulator {
     private func receiveAtCallee(_ bytes: [UInt8], _ connection: SimulatedConnection) {
         let machine = machines[connection.callee.machine]
         guard let process = machine.process else { return }
-        // A machine that came back knows nothing of the connection and says so.
+        // A restarted machine does not know the connection and resets it.
         guard connection.callee.life == machine.life else {
             if connection.isCalleeOpen { reset(connection) }
             return
@@ -110,7 +111,7 @@ extension Simulator {
         if connection.link.state == .over { sever(connection) }
     }
 
-    /// Both ends hear that the connection is over.
+    /// Breaks a connection and notifies both ends.
     func sever(_ connection: SimulatedConnection) {
         if connection.isCalleeOpen { queue.add(.hungUp(connection), at: now + 1000) }
         if connection.isCallerOpen { reset(connection) }

@@ -2,11 +2,11 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// Processes come and go.
+/// Starts, crashes and resumes simulated processes.
 extension Simulator {
     func start(_ index: Int) {
         let machine = machines[index]
-        precondition(machine.process == nil, "n\(index) runs already")
+        precondition(machine.process == nil, "n\(index) is already running")
         machine.life += 1
         let moment = moment(machine)
         let state = remembered(machine, moment)
@@ -23,21 +23,21 @@ extension Simulator {
         settle(machine)
     }
 
-    /// Real keys and the real cipher: under one seed they seal to the same bytes every time. The
-    /// nonces have dice of their own, so that a seed means the same with and without a seal.
+    /// Creates a key vault with the real cipher, whose output is deterministic for a seed. Nonces
+    /// come from a separate generator, so that encryption does not change the rest of the run.
     private func vault(_ machine: Machine) -> KeyVault {
         var dice = SeededGenerator(
             seed: plan.seed ^ UInt64(machine.index) << 32 ^ UInt64(machine.life))
         guard let key = SecretKey(Array(repeating: UInt8(7), count: SecretKey.size)),
             let ring = Keyring(number: 0, keys: [key.id], primary: key.id),
             let content = KeyringContent(ring, [key])
-        else { preconditionFailure("a key of \(SecretKey.size) bytes") }
+        else { preconditionFailure("cannot create a keyring from a key of \(SecretKey.size) bytes") }
         return KeyVault(
             cluster: machine.configuration.cluster, content,
             nonce: UInt128(dice.next()) << 64 | UInt128(dice.next()))
     }
 
-    /// As the server's runtime decides it (S1).
+    /// Returns the node's identity with a new boot epoch, as the server computes it (S1).
     private func remembered(_ machine: Machine, _ moment: Moment) -> PersistentState {
         let started = UInt64(max(1, moment.wall.milliseconds))
         guard var state = machine.disk else {
@@ -47,8 +47,8 @@ extension Simulator {
         return state
     }
 
-    /// The process is gone at once, with its memory. Its peers hear of it as they hear of any
-    /// killed process: their connections break soon. What it had sent still arrives.
+    /// Kills a process, which loses its in-memory state. Its peers' connections are usually reset
+    /// shortly afterwards, and the messages that it has already sent still arrive.
     func crash(_ index: Int) {
         let machine = machines[index]
         guard let process = machine.process else { return }
@@ -62,14 +62,16 @@ extension Simulator {
             connection.isCallerOpen = false
             queue.add(.hungUp(connection), at: max(now, connection.lastArrival) + 1000)
         }
-        // One in five machines takes its kernel with it: nobody is told before it is back.
+        // One crash in five also takes down the kernel, so inbound connections are not reset until
+        // the machine is back.
         let isSilent = Int.random(in: 0..<5, using: &dice) == 0
         if !isSilent { breakConnections(to: index) }
         failCalls(at: index)
     }
 
-    /// All machines end at once, and come back one after the other. What was not synced would be
-    /// gone for good, so then it is only the processes that end.
+    /// Crashes all machines at once and restarts each after a random delay. Unsynced data is
+    /// destroyed only if the plan syncs every write, because acknowledged writes would otherwise be
+    /// lost on all replicas.
     func blackout() {
         guard areFaultsOn, machines.allSatisfy({ $0.process?.node.topology != nil }) else {
             return
@@ -101,14 +103,14 @@ extension Simulator {
         }
     }
 
-    /// The caller hears soon that the other end is gone.
+    /// Simulates a TCP reset, which reaches the calling node within a millisecond.
     func reset(_ connection: SimulatedConnection) {
         connection.isCalleeOpen = false
         let delay = Int64.random(in: 20_000...1_000_000, using: &dice)
         queue.add(.broken(connection), at: now + delay)
     }
 
-    /// What waited is taken in, in the order of its arrival.
+    /// Resumes a paused process and delivers its queued events in order of arrival.
     func resume(_ index: Int) {
         let machine = machines[index]
         guard machine.isPaused else { return }

@@ -3,8 +3,9 @@ import GrepvineEngine
 import GrepvineFrontends
 import GrepvineSearch
 
-/// A whole cluster on one thread: the same `Node` values that servers run, driven by virtual time,
-/// a virtual network and virtual disks. Everything follows from the plan's seed.
+/// Deterministic simulator of a cluster, in the style of FoundationDB and TigerBeetle. It runs the
+/// production `Node` state machines on one thread with a virtual clock, network and disks. The
+/// plan's seed determines the entire run.
 final class Simulator {
     let plan: Plan
     let addresses: [Address]
@@ -30,18 +31,18 @@ final class Simulator {
     var calls: [Call] = []
     var areClientsOn = false
     var greps = 0
-    /// Greps that named versions known to be written and returned complete results.
+    /// Number of complete greps that were also checked as reads.
     var wholeReads = 0
     var retries = 0
     var workload: Workload
     var ledger: Ledger
-    /// The last phase: what is read now is the outcome of the run.
+    /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinal = false
     var finalEntries: [Key: Entry?] = [:]
-    /// What is wrong apart from the history of keys.
+    /// Violations found outside the history checker.
     var complaints: [String] = []
 
-    /// 2023-11-14, the wall clock at true time 0.
+    /// The wall clock at true time 0, in Unix milliseconds (2023-11-14).
     static let epoch: Int64 = 1_700_000_000_000
 
     init(_ plan: Plan, options: SimulationOptions) {
@@ -75,7 +76,8 @@ final class Simulator {
 
     var wall: WallTime { WallTime(milliseconds: Self.epoch + now / 1_000_000) }
 
-    /// The time as a machine sees it: what its clocks say, and what its node makes of that.
+    /// Returns the time on a machine: its clock readings, adjusted by its node's estimate of
+    /// cluster time.
     func moment(_ machine: Machine) -> Moment {
         let raw = clocks(of: machine)
         return machine.process?.node.moment(raw) ?? raw
@@ -85,9 +87,9 @@ final class Simulator {
         Moment(instant: Instant(nanoseconds: now), wall: wall + machine.clockError(at: now))
     }
 
-    /// The time that values may live by: an earlier one than the true one when most nodes go by
-    /// that, as they may after all of them have ended while some clock was wrong
-    /// (docs/decisions/0031).
+    /// The time against which expiry is checked: true time, or the median of the nodes' times if
+    /// that is earlier. The nodes can lag if all of them restarted while a clock was wrong
+    /// (decision 0031).
     var timeOfMost: WallTime {
         let times = machines.compactMap { machine in
             machine.process?.node.wall(at: clocks(of: machine))
@@ -97,7 +99,7 @@ final class Simulator {
 
     func note(_ text: () -> String) { trace.note(now, text) }
 
-    /// Lets everything happen up to then.
+    /// Processes all events up to `end`, in nanoseconds, and advances the clock to that time.
     func run(until end: Int64) {
         while let next = queue.nextTime, next <= end, let (time, occurrence) = queue.next() {
             now = max(now, time)
@@ -139,7 +141,8 @@ final class Simulator {
         }
     }
 
-    /// Hands something to a node that runs and carries out what follows.
+    /// Calls `body` with a machine's node and then executes the resulting effects. Does nothing if
+    /// the node is down, or has restarted since `boot`.
     func drive(
         _ index: Int, life: Int? = nil, _ body: (inout Node, Moment) -> Void
     ) {

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// What happened, as a hash that two runs of a seed must agree on and, when somebody wants to read
-/// it, as lines of text.
+/// Record of a run: a hash that must be equal for all runs of a seed and, optionally, a readable
+/// log.
 struct Trace {
     private(set) var hash: UInt64 = 0x9e37_79b9_7f4a_7c15
     private(set) var lines: [String] = []
@@ -19,8 +19,8 @@ struct Trace {
         fold(Mix.hash(bytes.span.bytes, seed: UInt64(bytes.count)))
     }
 
-    /// Hashes a run of frames. Only the header counts for a frame that can carry an error message,
-    /// so that rewording a message does not change the trace.
+    /// Hashes a sequence of frames. For frames that can carry an error message only the header is
+    /// hashed, so that rewording a message does not change the trace.
     mutating func fold(frames bytes: [UInt8]) {
         let decoder = FrameDecoder(limit: FrameHeader.longestFrame)
         var rest = bytes[...]
@@ -41,7 +41,7 @@ struct Trace {
         FrameKind.refused.rawValue, PeerKind.operateReply.rawValue,
     ]
 
-    /// The text is made only when lines are kept.
+    /// Appends a timestamped line. `text` is evaluated only if lines are kept.
     mutating func note(_ time: Int64, _ text: () -> String) {
         guard keepsLines else { return }
         let micros = time / 1000

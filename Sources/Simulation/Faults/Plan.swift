@@ -2,75 +2,78 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineGossip
 
-/// Everything about one run that its seed decides before it begins. Each run gets a few faults out
-/// of all, at its own rates: a run with everything at once rarely gets far enough to go wrong in
-/// an interesting way.
+/// The parameters of one simulation run, all derived from its seed. Each run enables a random
+/// subset of the faults at random rates (swarm testing), because a run with all faults rarely makes
+/// enough progress to expose bugs.
 package struct Plan: Sendable {
-    /// What can go wrong.
+    /// A kind of injected fault.
     package enum Fault: String, CaseIterable, Sendable {
-        /// Two groups that cannot hear each other.
+        /// The nodes are split into two groups that cannot communicate.
         case partition
-        /// Some ways swallow everything in one direction.
+        /// Some links drop all messages in one direction.
         case oneWay = "one-way"
-        /// Messages are lost, repeated and overtaken.
+        /// Messages are dropped, duplicated and reordered.
         case lossy
-        /// Messages take long, so that they overtake others.
+        /// Messages are delayed and reordered.
         case slow
-        /// A process is killed and starts again; its memory is gone.
+        /// A process is killed, loses its in-memory state and restarts.
         case crash
-        /// A process is stopped and goes on.
+        /// A process is paused and later resumed.
         case pause
-        /// A wall clock jumps.
+        /// A wall clock jumps or drifts.
         case clock
-        /// A connection breaks.
+        /// A connection is reset.
         case reset
     }
 
+    /// How often one kind of fault is injected and how long it lasts.
     package struct Course: Hashable, Sendable {
         package let fault: Fault
-        /// Mean time from the end of one to the beginning of the next.
+        /// Mean time between the end of one fault and the start of the next.
         package let interval: Duration
-        /// Longest time that one lasts.
+        /// Maximum duration of one fault.
         package let longest: Duration
     }
 
     package private(set) var seed: UInt64
-    /// Gossip is encrypted in one run of three.
+    /// Whether gossip is encrypted, as it is in one run in three.
     package private(set) var isSealed: Bool
-    /// Bytes for writes that owners miss. In one run of four they are few, and not kept for long.
+    /// A small memory limit for hints in bytes, combined with a short hint lifetime. Set in one run
+    /// in four.
     package private(set) var hintMemory: Int?
-    /// Bytes of memory of a node that lets go of what does not fit. In one run of four they are
-    /// few, values are large, and keys lie in so few partitions that what went is not remembered by
-    /// key.
+    /// A small memory limit in bytes that forces eviction. Set in one run in four. Values are then
+    /// large, and keys share so few partitions that evictions are tracked per partition instead of
+    /// per key.
     package private(set) var evictingMemory: Int?
-    /// Bytes of memory of a node whose other values are on its disk alone. In one run of twelve
-    /// they are few, and values are large.
+    /// A small memory limit in bytes that forces values to spill to disk. Set in one run in twelve.
+    /// Values are then large.
     package private(set) var coolingMemory: Int?
-    /// Bytes of tombstones that are too many. In one run of three any are, and go on without owners
-    /// that are away (T5).
+    /// Bytes of tombstones above which tombstone GC proceeds without unreachable owners (T5). Set
+    /// to 0 in one run in three.
     package private(set) var mostTombstoneBytes: Int?
-    /// Documents in one batch of a search. In every other run so few that a grep takes many.
+    /// Documents per search batch. In half of the runs it is so small that a grep needs many
+    /// batches.
     package private(set) var searchBatch: Int
     package private(set) var nodes: Int
     package let replicas = 3
-    /// Which nodes remember id and topology.
+    /// Whether each node persists its ID and topology.
     package private(set) var disks: [Bool]
     package private(set) var skews: [Duration]
-    /// Clocks differ so much that nodes refuse each other's stamps (V3).
+    /// Whether clock skew is so large (up to 10 s) that nodes reject each other's timestamps (V3).
     package private(set) var isClockWild: Bool
     package private(set) var clients: Int
-    /// Records survive their nodes in one run of four: then all machines may end at once. Synced
-    /// ones survive the machine, too.
+    /// Whether nodes have a write-ahead log, as in one run in four. Such runs also crash all
+    /// machines at once. With `isSynced`, records survive power failures too.
     package private(set) var keepsRecords: Bool
     package private(set) var isSynced: Bool
-    /// Some more clients work on several keys at once, in one run of six.
+    /// Whether extra clients run the transaction, queue and lease workloads, as in one run in six.
     package private(set) var hasLedger: Bool
     package private(set) var hotKeys: Int
     package private(set) var coldKeys: Int
-    /// Longest pause of a client between two operations.
+    /// Maximum pause between two operations of a client.
     package private(set) var thought: Duration
     package private(set) var courses: [Course]
-    /// Faults begin before the cluster has formed.
+    /// Whether faults start before the cluster has formed.
     package private(set) var formsUnderFaults: Bool
     package private(set) var faultyTime: Duration
     package private(set) var operationTimeout: Duration
@@ -80,7 +83,8 @@ package struct Plan: Sendable {
         var dice = SeededGenerator(seed: seed)
         isSealed = seed % 3 == 1
         hasLedger = seed % 6 == 0
-        // So that seeds that once broke something mean what they did.
+        // These options use arithmetic on the seed instead of the generator, so that regression
+        // seeds keep their meaning.
         keepsRecords = [0, 7, 10].contains(seed % 12)
         isSynced = seed % 24 < 12
         hintMemory = seed % 4 == 2 ? 4096 : nil
@@ -89,7 +93,7 @@ package struct Plan: Sendable {
         mostTombstoneBytes = seed / 4 % 3 == 1 ? 0 : nil
         searchBatch = seed % 8 < 4 ? 1 + Int(seed / 8 % 3) : 256
         self.seed = dice.next()
-        // A node alone and a pair are clusters, too.
+        // Some seeds test clusters of one or two nodes.
         nodes = [5: 1, 13: 2][seed % 16] ?? Int.random(in: 3...7, using: &dice)
         disks = (0..<nodes).map { _ in Bool.random(using: &dice) }
         if keepsRecords { disks = disks.map { _ in true } }
@@ -109,7 +113,7 @@ package struct Plan: Sendable {
         retry = .milliseconds(Int64.random(in: 60...400, using: &dice))
     }
 
-    /// A cluster to which only that happens what a script does.
+    /// Returns a plan without random faults, for tests that script their own.
     package static func scripted(
         nodes: Int, hintMemory: Int? = nil, evictingMemory: Int? = nil
     ) -> Plan {
@@ -140,13 +144,14 @@ package struct Plan: Sendable {
         }
     }
 
-    /// Gossip and synchronisation run fast, so that a few virtual seconds hold many rounds.
+    /// Returns a node's configuration. Gossip and anti-entropy intervals are short, so that a few
+    /// virtual seconds contain many rounds.
     func configuration(of node: Int, addresses: [Address]) -> NodeConfiguration {
         var configuration = NodeConfiguration()
         configuration.cluster = "simulated"
         configuration.name = "n\(node)"
         configuration.address = addresses[node]
-        // Everybody knows the first two, and they know each other.
+        // The first two nodes are the seeds of all nodes.
         configuration.seeds = Array(addresses.prefix(2))
         configuration.expected = nodes
         configuration.replicas = replicas
@@ -166,7 +171,7 @@ package struct Plan: Sendable {
         }
         if let coolingMemory { configuration.limits.memory = coolingMemory }
         configuration.limits.searchBatch = searchBatch
-        // Some lines: most lists of the ledger lie in pieces.
+        // Chunks hold only a few elements, so that most of the workload's lists are chunked.
         configuration.limits.listPiece = 64
         configuration.repair.interval = .seconds(1)
         configuration.repair.settling = .milliseconds(200)

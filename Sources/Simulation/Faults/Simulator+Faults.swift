@@ -1,11 +1,12 @@
 import GrepvineDistCore
 
-/// One course of faults while it runs.
+/// The current state of one fault schedule during a run.
 struct ActiveFault {
     let course: Plan.Course
-    /// How to take back the one that is on; nil between two.
+    /// The action that heals the active fault; nil between faults.
     var cure: Cure?
 
+    /// The action that ends an injected fault.
     enum Cure {
         case unblock([(source: Int, target: Int)])
         case calm
@@ -16,7 +17,7 @@ struct ActiveFault {
     }
 }
 
-/// Brings faults about and takes them back.
+/// Injects and heals faults, like a Jepsen nemesis.
 extension Simulator {
     func beginFaults() {
         faults = plan.courses.map { ActiveFault(course: $0) }
@@ -34,7 +35,7 @@ extension Simulator {
         queue.add(.fault(index), at: now + wait)
     }
 
-    /// The next one of a course begins, or the one that is on ends.
+    /// Heals the schedule's active fault, or injects the next one if none is active.
     func turn(_ index: Int) {
         guard areFaultsOn else { return }
         let course = faults[index].course
@@ -51,7 +52,8 @@ extension Simulator {
         }
     }
 
-    /// Nil when it cannot be done now.
+    /// Injects a fault and returns the action that heals it, or nil if the fault cannot be injected
+    /// now.
     private func begin(_ fault: Plan.Fault) -> ActiveFault.Cure? {
         switch fault {
         case .partition: partition()
@@ -111,11 +113,10 @@ extension Simulator {
         return .calm
     }
 
-    /// Only while everybody else is up and has everything it acknowledged. A QUORUM write is
-    /// certain on W = 2 of RF = 3 owners, and all that they have is memory: it survives
-    /// the loss of RF − W = 1 of them at a time. A second loss before the first node has
-    /// reconciled (R5) may take the only other copy, and nothing kept in memory can promise
-    /// otherwise.
+    /// Crashes a random node, but only while all other nodes are up and recovered. A QUORUM write
+    /// is stored on W = 2 of RF = 3 owners, possibly only in memory, so it survives the loss of W −
+    /// 1 = 1 of them at a time. A second crash before the first node has recovered (R5) could
+    /// destroy the only remaining copy.
     private func crashOne() -> ActiveFault.Cure? {
         let victim = Int.random(in: 0..<machines.count, using: &dice)
         guard machines.count > 1, machines[victim].process != nil,
@@ -146,12 +147,12 @@ extension Simulator {
         return .nothing
     }
 
-    /// One clock is wrong by any amount, or runs at another speed, until it is set right.
+    /// Makes one clock drift, or offsets it by up to three days, until the fault is healed.
     private func spoilClock(_ machine: Machine) -> ActiveFault.Cure {
         let sign: Int64 = Bool.random(using: &dice) ? 1 : -1
         if Int.random(in: 0..<4, using: &dice) == 0 {
             machine.drift = (Double.random(in: -0.5...1, using: &dice), now)
-            note { "clock of n\(machine.index) gains \(machine.drift.rate) s a second" }
+            note { "clock of n\(machine.index) drifts by \(machine.drift.rate) s per second" }
         } else {
             let hours = [0, 1, 2, 24, 72].randomElement(using: &dice) ?? 0
             let rest = Int64.random(in: 1...60, using: &dice)
@@ -177,18 +178,19 @@ extension Simulator {
             note { "unblock: \(ways.map { "\($0.source)→\($0.target)" })" }
             for way in ways { network.unblock(from: way.source, to: way.target) }
         case .calm:
-            note { "network calm" }
+            note { "network restored" }
             network.conditions = SimulatedNetwork.Conditions()
         case .start(let machine): if machines[machine].process == nil { start(machine) }
         case .resume(let machine): resume(machine)
         case .setClock(let machine):
-            note { "clock of n\(machine) is set right" }
+            note { "clock of n\(machine) is corrected" }
             machines[machine].setClock(ahead: .zero)
         case .nothing: break
         }
     }
 
-    /// Faults stop, everything runs again and clocks are set right.
+    /// Ends fault injection: heals the network, corrects the clocks to within 50 ms, and resumes or
+    /// restarts all nodes.
     func endFaults() {
         note { "faults end" }
         areFaultsOn = false

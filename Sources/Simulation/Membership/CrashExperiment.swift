@@ -1,14 +1,15 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// How long it takes until a crash is first suspected, first known and known to everybody.
+/// Measures failure detection: the time from a crash to the first suspicion, to the first
+/// declaration of death, and until all nodes know of it.
 package struct CrashExperiment {
     package let nodes: Int
     package let crashes: Int
     private var suspected: [Duration] = []
     private var died: [Duration] = []
     private var told: [Duration] = []
-    /// Declared dead though it was alive, seen by anybody.
+    /// Number of times that any node declared a live node dead.
     package private(set) var falsePositives = 0
 
     package init(nodes: Int, crashes: Int, seed: UInt64) {
@@ -17,7 +18,7 @@ package struct CrashExperiment {
         run(seed: seed)
     }
 
-    /// One node after the other crashes and comes back, at any moment of the probe interval.
+    /// Crashes and restarts one random node at a time, at random points in the probe interval.
     private mutating func run(seed: UInt64) {
         let cluster = MembershipCluster(
             nodes, configuration: .lan, seed: seed, hasStreams: true)
@@ -62,22 +63,23 @@ package struct CrashExperiment {
         _ = cluster.run(atMost: .seconds(60)) { cluster.agree(Array(0..<nodes)) }
     }
 
-    /// Whether each crash became known to everybody.
+    /// Whether every crash was detected by all nodes.
     package var isComplete: Bool { told.count == crashes }
 
-    /// Seconds; nil when there was no crash that everybody heard of.
+    /// The longest time until all nodes knew of a crash; nil if some crash was not detected by all
+    /// nodes.
     package var slowest: Duration? { isComplete ? Percentiles(told).largest : nil }
 
-    /// SWIM's expected time until some node probes the victim, e/(e − 1) intervals, and one more
-    /// until that probe has failed.
+    /// Expected time to the first suspicion: e/(e − 1) intervals until some node probes the crashed
+    /// one (SWIM), plus one interval for the probe to fail.
     private var expectedFirst: Duration {
         let interval = GossipConfiguration.lan.probeInterval
         return interval * 1.582 + interval
     }
 
-    /// The latest that a probe may come, since rounds are shuffled anew (2n − 1 intervals for one
-    /// prober; all of them together are far sooner), is no bound of use: the bound here is the
-    /// expectation, the longest suspicion, and the rounds of gossip until everybody has heard.
+    /// Expected time until all nodes know: the first suspicion, the minimum suspicion timeout and
+    /// the gossip rounds for dissemination. SWIM's worst case of 2n − 1 intervals for a single
+    /// prober is too loose to be useful.
     private var bound: Duration {
         let lan = GossipConfiguration.lan
         let rounds = lan.transmissions(members: nodes) / lan.retransmitMultiplier * 4
@@ -95,7 +97,7 @@ package struct CrashExperiment {
     package static func table(_ experiments: [CrashExperiment]) -> String {
         let head = [
             "nodes", "crashes", "suspected p50", "p99", "max", "dead p50", "p99", "max",
-            "everybody p50", "p99", "max", "expected first", "expected last", "false",
+            "all know p50", "p99", "max", "expected first", "expected last", "false positives",
         ]
         return Columns.text([head] + experiments.map { $0.row() })
     }

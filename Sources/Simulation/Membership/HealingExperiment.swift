@@ -1,10 +1,11 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Faults that a cluster must get over by itself, one seed at a time.
+/// Measures how long the membership protocol takes to converge after partitions and restarts.
 package enum HealingExperiment {
-    /// Halves that cannot hear each other for so long; then how long until all nodes have one view.
-    /// Nil when that takes more than 30 s (S3). Without streams, so that nothing but probes heals.
+    /// Partitions the cluster into halves for `time`, heals it, and returns the time until all
+    /// nodes have the same view, or nil after 30 s. TCP streams are disabled, so only probes of
+    /// dead members can merge the halves (S3).
     package static func partition(
         nodes: Int, lasting time: Duration, seed: UInt64
     ) -> Duration? {
@@ -22,7 +23,7 @@ package enum HealingExperiment {
         cluster.regroup(groups)
         cluster.run(for: time)
         let halves = [0, 1].map { half in (0..<nodes).filter { groups[$0] == half } }
-        // Each half must have given up the other, or there is nothing to heal.
+        // Each half must have declared the other dead, or the experiment tests nothing.
         guard
             halves.allSatisfy({ half in
                 half.allSatisfy { cluster.nodes[$0]?.liveCount == half.count }
@@ -32,9 +33,9 @@ package enum HealingExperiment {
         return cluster.run(atMost: .seconds(30)) { cluster.agree(Array(0..<nodes)) }
     }
 
-    /// Every node is killed at once and all but one come back, each with the topology that it
-    /// stored. How long until all have one view, in which nobody of the earlier life is left, nor
-    /// the one that stayed away; nil when that takes more than a minute, or does not last.
+    /// Kills all nodes at once and restarts all but one with their persisted topology. Returns the
+    /// time until all have the same view, in which neither a previous boot nor the absent node is
+    /// alive. Returns nil if that takes more than a minute or the view does not stay stable.
     package static func massRestart(nodes: Int, seed: UInt64) -> Duration? {
         let cluster = MembershipCluster(
             nodes, configuration: .lan, seed: seed, hasStreams: false)
@@ -42,7 +43,7 @@ package enum HealingExperiment {
         cluster.startFormed()
         cluster.keepEverybody()
         cluster.run(for: .seconds(5))
-        // Words of the earlier life are still on their way when the next one begins.
+        // Long delays keep messages from the previous boot in flight after the restart.
         cluster.delay = 100_000...5_000_000_000
         cluster.run(for: .seconds(5))
         for index in 0..<nodes { cluster.crash(index) }
@@ -67,8 +68,9 @@ package enum HealingExperiment {
         return isClean ? time : nil
     }
 
-    /// Two halves of one cluster start while the network is cut between them, and have never heard
-    /// of each other in this life; how long after it is whole until all have one view.
+    /// Starts two halves of a cluster on opposite sides of a partition, so that they have had no
+    /// contact since booting. Returns the time from healing the partition until all nodes have the
+    /// same view, or nil after 30 s.
     package static func bootedApart(nodes: Int, seed: UInt64) -> Duration? {
         let cluster = MembershipCluster(
             nodes, configuration: .lan, seed: seed, hasStreams: false)
@@ -81,7 +83,7 @@ package enum HealingExperiment {
     }
 
     package static func summary(_ times: [Duration], failed: [UInt64]) -> String {
-        let head = ["seeds", "held", "one view after p50", "p99", "max"]
+        let head = ["seeds", "passed", "converged after p50", "p99", "max"]
         let row = ["\(times.count + failed.count)", "\(times.count)"] + Percentiles(times).cells
         let seeds =
             failed.isEmpty ? "" : "failed: \(failed.map(String.init).joined(separator: " "))\n"

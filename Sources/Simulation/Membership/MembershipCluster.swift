@@ -1,18 +1,19 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Members without the rest of a node, on one thread and from one seed: the very same `Membership`
-/// values that servers run, light enough for a thousand of them.
+/// Deterministic simulation of the gossip protocol alone. It runs the production `Membership` state
+/// machines on one thread, and is light enough for a thousand members.
 final class MembershipCluster {
+    /// A timer or a message delivery in the simulated cluster.
     enum Occurrence {
         case wake(node: Int, at: Int64)
         case datagram([UInt8], from: Int, to: Int)
         case stream([UInt8], from: Int, to: Int)
     }
 
-    /// A node that handles no messages for a while, though its timers run: what CPU exhaustion
-    /// looks like to a failure detector (Lifeguard §III). Sends wait behind it, and what arrives
-    /// waits as long as the socket's buffer has room.
+    /// The queued messages of a stalled node, whose timers run but which processes no messages.
+    /// This models CPU exhaustion (Lifeguard §III). Outgoing messages are delayed, and incoming
+    /// ones are dropped once the socket buffer is full.
     struct Stall {
         var outgoing: [(effect: GossipEffect, node: Int)] = []
         var incoming: [Occurrence] = []
@@ -23,14 +24,14 @@ final class MembershipCluster {
     private(set) var now: Int64 = 1_000_000_000
     private(set) var nodes: [Membership?]
     private(set) var lives: [UInt64]
-    /// Messages travel only between nodes of one group.
+    /// Each node's side of the network partition. Messages are delivered only within a group.
     var groups: [Int]
-    /// Chance of a datagram to get lost, and how long one takes, in nanoseconds.
+    /// Probability that a datagram is dropped. `delay` is the range of latencies in nanoseconds.
     var loss = 0.0
     var delay: ClosedRange<Int64> = 100_000...1_000_000
-    /// Whether nodes hold streams to one another.
+    /// Whether nodes also have TCP connections to each other.
     let hasStreams: Bool
-    /// Called with every change that some node notices.
+    /// Called with the observer's index for every membership change that a node detects.
     var onChange: (Int, MemberEvent) -> Void = { _, _ in }
     private(set) var steps = 0
     private var stalls: [Int: Stall] = [:]
@@ -66,7 +67,7 @@ final class MembershipCluster {
             standing: standing, profile: Profile(version: 1, metadata: Metadata()))
     }
 
-    /// Starts a node with seeds, and with what it remembers of an earlier time.
+    /// Starts a node with these seeds and with the members that it persisted in a previous boot.
     func start(_ index: Int, seeds: [Int] = [], remembering claims: [Claim] = []) {
         lives[index] += 1
         var node = Membership(
@@ -82,7 +83,7 @@ final class MembershipCluster {
         }
     }
 
-    /// Starts everybody, knowing everybody: a cluster that has long formed.
+    /// Starts all nodes with a complete member list, as in an established cluster.
     func startFormed() {
         let claims = nodes.indices.map {
             claim($0, Standing(bootEpoch: 1, incarnation: 0, liveness: .alive))
@@ -90,7 +91,8 @@ final class MembershipCluster {
         for index in nodes.indices { start(index, remembering: claims) }
     }
 
-    /// Everybody of the topology, not yet heard of in this life.
+    /// Returns all members as a restarted node loads them from its topology: dead until they are
+    /// heard from.
     func topology() -> [Claim] {
         nodes.indices.map { claim($0, Standing(bootEpoch: 0, incarnation: 0, liveness: .dead)) }
     }
@@ -100,7 +102,7 @@ final class MembershipCluster {
         for index in nodes.indices { nodes[index]?.keep(ids) }
     }
 
-    /// kill -9.
+    /// Kills a node, like `kill -9`.
     func crash(_ index: Int) {
         nodes[index] = nil
         wakes[index] = .max
@@ -118,7 +120,7 @@ final class MembershipCluster {
         for occurrence in stall.incoming { happen(occurrence) }
     }
 
-    /// Cuts the network, or joins it again, and the streams with it.
+    /// Partitions or heals the network, and updates the TCP connections to match.
     func regroup(_ groups: [Int]) {
         self.groups = groups
         guard hasStreams else { return }
@@ -141,7 +143,8 @@ extension MembershipCluster {
 
     func run(for time: Duration) { run(until: now + time.wholeNanoseconds) }
 
-    /// Until the condition holds, looked at every 50 ms; how long it took, nil if it never did.
+    /// Runs until the condition is true, checking it every 50 ms. Returns the elapsed time, or nil
+    /// on timeout.
     func run(atMost time: Duration, until holds: () -> Bool) -> Duration? {
         let start = now
         let end = now + time.wholeNanoseconds
@@ -160,7 +163,8 @@ extension MembershipCluster {
         now = max(now, end)
     }
 
-    /// Whether these nodes believe exactly that all of them, and nobody else, are alive.
+    /// Returns whether these nodes have the same view, with as many live members as `indices` and
+    /// no suspects.
     func agree(_ indices: [Int]) -> Bool {
         indices.allSatisfy { index in
             nodes[index]?.liveCount == indices.count && nodes[index]?.suspectCount == 0

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Durations in order, for tables.
+/// Percentiles of a set of durations, for result tables.
 struct Percentiles {
     private let sorted: [Duration]
 
@@ -8,7 +8,8 @@ struct Percentiles {
 
     var count: Int { sorted.count }
 
-    /// The smallest sample that `share` of them do not exceed.
+    /// Returns the nearest-rank percentile for a quantile in (0, 1], or zero if there are no
+    /// samples.
     subscript(share: Double) -> Duration {
         guard !sorted.isEmpty else { return .zero }
         return sorted[min(sorted.count - 1, Int((Double(sorted.count) * share).rounded(.up)) - 1)]
@@ -20,12 +21,12 @@ struct Percentiles {
         sorted.isEmpty ? .zero : sorted.reduce(.zero, +) / sorted.count
     }
 
-    /// p50, p99, largest.
+    /// The p50, p99 and maximum, formatted as table cells.
     var cells: [String] { [self[0.5], self[0.99], largest].map(\.cell) }
 }
 
 extension Duration {
-    /// Seconds with two decimals.
+    /// The duration formatted as seconds with two decimals.
     var cell: String {
         let hundredths = (wholeMilliseconds + 5) / 10
         let rest = hundredths % 100
@@ -33,7 +34,7 @@ extension Duration {
     }
 }
 
-/// Columns of text, aligned to the right, the first to the left.
+/// Formats rows as a text table. The first column is left-aligned and the others are right-aligned.
 enum Columns {
     static func text(_ rows: [[String]]) -> String {
         let widths = (rows.first ?? []).indices.map { column in

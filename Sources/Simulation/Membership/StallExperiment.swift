@@ -1,10 +1,10 @@
 import GrepvineDistCore
 package import GrepvineGossip
 
-/// Lifeguard's experiment: some of the nodes stall again and again, all at the same time, while the
-/// others are well. Whoever declares a healthy node dead is wrong.
+/// Reproduces the Lifeguard paper's experiment: some nodes stall repeatedly and simultaneously
+/// while the others stay healthy. Declaring a healthy node dead is a false positive.
 package struct StallExperiment {
-    /// What is switched on, by name.
+    /// A named combination of Lifeguard features.
     package struct Variant: Sendable {
         package let name: String
         package let lifeguard: Lifeguard
@@ -18,7 +18,7 @@ package struct StallExperiment {
         ]
     }
 
-    /// How long a stall lasts, and how long the nodes work before the next one.
+    /// The duration of each stall and of the pause between stalls.
     package struct Rhythm: Sendable {
         package let stall: Duration
         package let pause: Duration
@@ -35,11 +35,13 @@ package struct StallExperiment {
         }
     }
 
+    /// Counts from one or more runs of the experiment.
     package struct Outcome: Sendable {
-        /// Healthy nodes declared dead, seen by anybody and seen by healthy nodes.
+        /// Number of times that any node declared a healthy node dead. The next field counts only
+        /// declarations by healthy nodes.
         package var falsePositives = 0
         package var atHealthy = 0
-        /// Stalling nodes declared dead, seen by healthy nodes.
+        /// Number of times that a healthy node declared a stalling node dead.
         package var stallersDeclared = 0
         package var packets = 0
 
@@ -88,8 +90,8 @@ package struct StallExperiment {
         _ rows: [(variant: Variant, stalling: Int, outcome: Outcome)], runs: Int
     ) -> String {
         let head = [
-            "Lifeguard", "stalling", "runs", "false, at healthy nodes", "false, at any node",
-            "stalling nodes declared", "packets",
+            "Lifeguard", "stalling", "runs", "false positives (healthy)", "false positives (all)",
+            "stalling declared dead", "packets",
         ]
         return Columns.text(
             [head]

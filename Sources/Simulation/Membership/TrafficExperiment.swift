@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// What a healthy cluster sends: packets and bytes for each node and second.
+/// Measures the gossip traffic of a healthy cluster, in packets and bytes per node per second.
 package struct TrafficExperiment {
     package let nodes: Int
     package private(set) var packets = 0.0
@@ -37,7 +37,7 @@ package struct TrafficExperiment {
                 "\(experiment.largestQueue)",
             ]
         }
-        return Columns.text([["nodes", "packets/s", "bytes/s", "news waiting"]] + rows)
+        return Columns.text([["nodes", "packets/s", "bytes/s", "queued updates"]] + rows)
     }
 
     private static func decimal(_ number: Double) -> String {

@@ -2,20 +2,22 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// What it costs two owners of many entries to find out which of them differ, and to make them the
-/// same (A1, A2): bytes that both send, by what they are for.
+/// Measures the bytes that anti-entropy sends between two replicas to find and repair their
+/// differences, by Merkle tree comparison (A1) and set reconciliation (A2).
 package final class ReconciliationExperiment {
+    /// The cost of repairing a given number of differences.
     package struct Row: Sendable {
         package let differences: Int
-        /// Reconciliations of some partitions each.
+        /// Number of reconciliation exchanges, each covering several partitions.
         package let exchanges: Int
-        /// Hashes of the tree, and sketches or lists of what partitions hold.
+        /// Bytes of Merkle tree hashes. `sketchBytes` counts the sketches and lists of partition
+        /// contents.
         package let compared: Int
         package let sketched: Int
         package let records: Int
-        /// From the moment when the last difference came into being.
+        /// Time from the last differing write until the replicas were in sync.
         package let time: Duration
-        /// The owners hold the same.
+        /// Whether the replicas converged.
         package let isComplete: Bool
     }
 
@@ -23,7 +25,7 @@ package final class ReconciliationExperiment {
     private var dice: SeededGenerator
     private var written = 0
 
-    /// Two owners that hold the same `entries`.
+    /// Creates two replicas that hold the same `entries` records.
     package init(entries: Int, seed: UInt64) {
         simulator = Simulator(.scripted(nodes: 2), options: SimulationOptions())
         dice = SeededGenerator(seed: seed)
@@ -36,7 +38,8 @@ package final class ReconciliationExperiment {
         _ = settled()
     }
 
-    /// New entries at one owner or the other, until both have them. Row by row they grow more.
+    /// Writes each of `differences` new records to one random replica, and measures anti-entropy
+    /// until both are in sync. The records stay, so the data set grows with each row.
     package func row(differences: Int) -> Row {
         let before = total()
         for _ in 0..<differences { write(nextWrite(), at: Int.random(in: 0..<2, using: &dice)) }
@@ -53,7 +56,7 @@ package final class ReconciliationExperiment {
         simulator.run(until: simulator.now + time.wholeNanoseconds)
     }
 
-    /// The body of a frame with a new record.
+    /// Returns the body of a write frame for a new record.
     private func nextWrite() -> [UInt8] {
         written += 1
         let clock = HybridClock(simulator.wall)
@@ -63,7 +66,7 @@ package final class ReconciliationExperiment {
         return WriteMessage().encoded(with: record.encoded())
     }
 
-    /// As a coordinator would that nobody knows: the answer goes nowhere.
+    /// Delivers a write to one replica from an unknown coordinator, so that the reply is discarded.
     private func write(_ body: [UInt8], at machine: Int) {
         let header = FrameHeader(kind: FrameKind.write.rawValue, requestID: 1)
         simulator.drive(machine) { node, now in
@@ -73,7 +76,8 @@ package final class ReconciliationExperiment {
         }
     }
 
-    /// Within ten minutes.
+    /// Runs until the replicas are in sync, for at most ten virtual minutes. Returns whether they
+    /// converged and the elapsed time.
     private func settled() -> (Bool, Duration) {
         for step in 0...12_000 {
             if simulator.difference() == nil { return (true, .milliseconds(50 * step)) }
@@ -82,6 +86,7 @@ package final class ReconciliationExperiment {
         return (false, .seconds(600))
     }
 
+    /// Anti-entropy counters summed over both replicas.
     private struct Total {
         var exchanges = 0
         var compared = 0

@@ -1,47 +1,51 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// One virtual client with one connection. It waits for what it asked, which is one call or a
-/// pipeline of some about one key.
+/// A simulated client with one connection. It has one call, or one pipeline of calls on a single
+/// key, in flight at a time.
 struct Client {
     let number: Int
-    /// The calls that it waits for.
+    /// Numbers of the calls in flight.
     var calls: Set<Int> = []
 
     var session: UInt64 { UInt64(number) + 1 }
 }
 
-/// A request that a client sent to a node.
+/// A request that a simulated client has sent to a node.
 struct Call {
+    /// The workload that a call belongs to, which determines how its response is checked.
     enum Purpose {
-        /// Known to the history under this number.
+        /// A single-key operation, with its call number in the `HistoryChecker`.
         case key(Int)
         case grep(Grep)
-        /// Known to the ledger under these numbers.
+        /// A list-append transaction, with its number in the `ListAppendHistory`.
         case transfer(Int)
         case look(Int)
-        /// Asks for the lease with this value, when `above` was the highest token.
+        /// A request for the lease with this value. `above` is the highest fencing token at the
+        /// time of invocation.
         case lease(value: [UInt8], above: UInt64, since: Int64)
         case release
-        /// Jobs for the queue, and jobs from it under a number of its history.
+        /// A push of these jobs onto the queue.
         case add([Int])
         case take(Int)
-        /// What is left in the queue at the end.
+        /// The final read of the jobs that remain in the queue.
         case rest
     }
 
+    /// The content of a call: a single request or a transaction.
     enum Question {
         case request(Request)
         case program(Program)
     }
 
-    /// A stream of hits that is being read.
+    /// State of a grep whose hits are being streamed.
     struct Grep {
         let query: GrepQuery
-        /// Keys about which it is as good as a read, known to the history under these numbers.
+        /// The keys for which the grep is checked as a read, with their call numbers in the
+        /// `HistoryChecker`.
         let reads: [Key: Int]
         var hits: [DocumentHit] = []
-        /// Once it has ended.
+        /// The grep's summary; nil until the stream ends.
         var summary: GrepSummary?
     }
 
@@ -50,16 +54,17 @@ struct Call {
     let life: Int
     var question: Question
     var purpose: Purpose
-    /// How often each machine had lost its memory when the call began.
+    /// Each machine's crash count at the time of invocation.
     let losses: [Int]
-    /// Once more under the version of an attempt that may have happened (W4).
+    /// Whether the call retries a write with an unknown outcome, reusing its version (W4).
     var isRetry = false
     var isOver = false
 
     var request: Request? { if case .request(let request) = question { request } else { nil } }
 }
 
-/// What clients do: mostly at QUORUM, a few keys that everybody wants and many that nobody does.
+/// Generates random single-key operations and grep queries. Most operations use QUORUM; half go to
+/// a few hot keys and half to many cold ones.
 struct Workload {
     static let words = [
         "apple", "bravo", "cedar", "delta", "ember", "fjord", "grove", "heron", "inlet", "jetty",
@@ -67,7 +72,7 @@ struct Workload {
 
     let plan: Plan
     private var written = 0
-    /// Every other read at ONE does.
+    /// Toggled on each read, so that about half of the reads at ONE pass a minimum version.
     private var namesVersion = false
 
     init(_ plan: Plan) { self.plan = plan }
@@ -87,7 +92,8 @@ struct Workload {
         return plain(next(for: key, at: wall, &dice))
     }
 
-    /// Restricts operations on every second key, whose values are checked: no expiry, no level ONE.
+    /// Restricts the operations on every second key to those that the linearizability check
+    /// supports: no expiry and no level ONE.
     private func plain(_ operation: HistoryChecker.Operation) -> HistoryChecker.Operation {
         let key = operation.key
         guard plan.evictingMemory == nil, (key.bytes.last ?? 0) % 2 == 0 else { return operation }
@@ -101,7 +107,7 @@ struct Workload {
         return .init(kind, key, operation.level == .one ? .quorum : operation.level)
     }
 
-    /// Something else about the same key.
+    /// Returns another random operation on the same key.
     mutating func next(
         like operation: HistoryChecker.Operation, at wall: WallTime,
         _ dice: inout SeededGenerator
@@ -145,7 +151,7 @@ struct Workload {
         }
     }
 
-    /// Unique, and a document of two lines; of three, one long, where memory is to be scarce.
+    /// Returns a unique value of two lines. If memory is limited, a long third line is added.
     private mutating func value(for key: Key, _ dice: inout SeededGenerator) -> [UInt8] {
         written += 1
         let first = Self.words[Int.random(in: 0..<Self.words.count, using: &dice)]
@@ -156,7 +162,7 @@ struct Workload {
         return text + [10] + [UInt8](repeating: UInt8(ascii: "."), count: rest)
     }
 
-    /// A question about one of the words.
+    /// Returns a grep query for a random word from `words`.
     func query(_ dice: inout SeededGenerator) -> GrepQuery {
         var query = GrepQuery(Self.words[Int.random(in: 0..<Self.words.count, using: &dice)])
         query.options.isLiteral = Bool.random(using: &dice)

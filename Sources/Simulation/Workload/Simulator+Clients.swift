@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 
-/// Clients ask, wait and go away.
+/// Simulated clients: sends their requests, handles responses and times them out.
 extension Simulator {
     func beginClients() {
         areClientsOn = true
@@ -33,7 +33,7 @@ extension Simulator {
         }
     }
 
-    /// Some calls about one key, one behind the other on one connection: they take effect in their
+    /// Sends a pipeline of operations on one key over one connection. They must take effect in
     /// order.
     private func pipeline(
         _ first: HistoryChecker.Operation, _ count: Int, of client: Int, at machine: Machine
@@ -45,7 +45,7 @@ extension Simulator {
         }
     }
 
-    /// Gives back the number that the history has for the call.
+    /// Sends an operation and returns its call number in the `HistoryChecker`.
     @discardableResult
     func call(
         _ operation: HistoryChecker.Operation, of client: Int, at machine: Machine,
@@ -70,8 +70,8 @@ extension Simulator {
             .grep(query), .grep(Call.Grep(query: query, reads: reads)), of: client, at: machine)
     }
 
-    /// A grep that finds all lines and names what is certain: of each key it tells what a reader at
-    /// ONE who names that may be told (R4, G4).
+    /// Sends a grep that matches every line and passes each key's committed version as its minimum.
+    /// The result for each key is checked like a read at ONE with that minimum version (R4, G4).
     func grepAll(of client: Int, at machine: Machine) {
         var query = GrepQuery("^")
         var reads: [Key: Int] = [:]
@@ -123,14 +123,14 @@ extension Simulator {
                 client: client, machine: machine.index, life: machine.life, question: question,
                 purpose: purpose, losses: machines.map { checker.losses(of: $0.index) }))
         clients[client].calls.insert(number)
-        // What is sent behind another request arrives behind it.
+        // Pipelined requests arrive in the order in which they were sent.
         let arrival = place == 0 ? start + travel() : start + 500_000 + Int64(place)
         queue.add(.request(machine: machine.index, operation: number), at: arrival)
         let patience = plan.operationTimeout * 2 + .seconds(2)
         queue.add(.patienceOver(number), at: start + patience.wholeNanoseconds)
     }
 
-    /// Nanoseconds between a client and its node.
+    /// Returns a random one-way latency between a client and its node, in nanoseconds.
     private func travel() -> Int64 { Int64.random(in: 20_000...500_000, using: &dice) }
 
     func receive(request number: Int, at machine: Int) {
@@ -146,7 +146,8 @@ extension Simulator {
         }
     }
 
-    /// A node answers: its acks are counted at this moment, then the answer travels.
+    /// Checks a write's acks at the moment when the node replies, then schedules delivery of the
+    /// response.
     func reply(_ response: Response, to id: RequestID, from machine: Machine) {
         let number = Int(id.number)
         if case .written(let receipt) = response, case .key = calls[number].purpose,
@@ -160,7 +161,7 @@ extension Simulator {
     func answered(_ number: Int, _ response: Response) {
         guard !calls[number].isOver else { return }
         let call = calls[number]
-        // The connection of the client died with the node.
+        // The response is lost if the node has crashed, because the client's connection broke.
         guard machines[call.machine].life == call.life, machines[call.machine].process != nil
         else { return }
         note { "c\(call.client) \(number) ← \(Self.summary(response))" }
@@ -179,8 +180,9 @@ extension Simulator {
         }
     }
 
-    /// Half of the writers that hear "perhaps" ask some node to write it under the same version,
-    /// some of them so late that the key was deleted and its tombstone purged meanwhile.
+    /// Retries half of the writes with an unknown outcome on a random node, reusing their version.
+    /// Some retries are so late that the key may have been deleted and its tombstone purged.
+    /// Returns whether a retry was sent.
     private func tryAgain(after response: Response, _ number: Int) -> Bool {
         let call = calls[number]
         guard areClientsOn, !call.isRetry, clients[call.client].calls.count == 1,
@@ -203,7 +205,7 @@ extension Simulator {
 
     private func outcome(_ response: Response, of call: Call) -> HistoryChecker.Outcome {
         switch response {
-        // Whatever the retry says, the attempt before it may have happened.
+        // A failed retry proves nothing, because the first attempt may have been applied.
         case .failure where call.isRetry: .lost
         case .entry(let entry): .entry(entry)
         case .written(let receipt): .written(receipt)
@@ -221,7 +223,7 @@ extension Simulator {
         if areClientsOn, clients[client].calls.isEmpty { think(client) }
     }
 
-    /// The client does not wait any longer.
+    /// Abandons a call after a timeout or a crash. Its outcome is unknown.
     func giveUp(_ number: Int) {
         guard !calls[number].isOver else { return }
         let call = calls[number]
@@ -232,11 +234,11 @@ extension Simulator {
             queue.add(
                 .departure(machine: call.machine, life: call.life, session: session), at: now)
         }
-        note { "c\(call.client) \(number) gave up" }
+        note { "c\(call.client) \(number) abandoned" }
         finish(number)
     }
 
-    /// Whoever waited for a killed node hears of it at once.
+    /// Abandons all calls in flight to a crashed node, as if their connections were reset.
     func failCalls(at machine: Int) {
         for client in clients.indices {
             for number in clients[client].calls.sorted() where calls[number].machine == machine {
@@ -249,26 +251,26 @@ extension Simulator {
         switch response {
         case .entry(let entry?):
             "\(entry.version) \(String(decoding: entry.value.prefix { $0 != 10 }, as: UTF8.self))"
-        case .entry(nil): "nothing"
+        case .entry(nil): "not found"
         case .operated(let reply, let version): "exchanged \(reply) \(version)"
         case .written(let receipt): "written \(receipt.version) \(receipt.acks)/\(receipt.owners)"
         case .failure(let failure): "\(failure.isDefinite ? "definite" : "indefinite") \(failure)"
-        case .hits(let batch): "\(batch.hits.count) hits\(batch.summary == nil ? "" : ", the last")"
-        default: "something else"
+        case .hits(let batch): "\(batch.hits.count) hits\(batch.summary == nil ? "" : ", last batch")"
+        default: "other response"
         }
     }
 }
 
-/// Streams of hits.
+/// Receives and checks streamed grep results.
 extension Simulator {
     private func receive(_ response: Response, of number: Int) {
         guard case .grep(var grep) = calls[number].purpose else { return }
         guard case .hits(let batch) = response else { return finish(number) }
         if let last = grep.hits.last, let next = batch.hits.first, next.key <= last.key {
-            complaints.append("grep \(number): \(next.key) after \(last.key) (G1)")
+            complaints.append("grep \(number): hits out of order, \(next.key) after \(last.key) (G1)")
         }
         for (left, right) in zip(batch.hits, batch.hits.dropFirst()) where right.key <= left.key {
-            complaints.append("grep \(number): \(right.key) after \(left.key) (G1)")
+            complaints.append("grep \(number): hits out of order, \(right.key) after \(left.key) (G1)")
         }
         checkOrigin(of: batch.hits, number)
         grep.hits += batch.hits
@@ -286,7 +288,8 @@ extension Simulator {
 }
 
 extension Request {
-    /// This write with the version of an earlier attempt; nil unless it is a set or a delete.
+    /// Returns this write as a retry with the version of an earlier attempt, or nil if it is not a
+    /// set or a delete.
     fileprivate func retried(_ version: Version) -> Request? {
         switch self {
         case .set(let key, let value, let type, let expiration, let level, _):
@@ -296,7 +299,7 @@ extension Request {
         }
     }
 
-    /// What it is about, when it is about one key.
+    /// The key of a single-key request; nil for other requests.
     var key: Key? {
         switch self {
         case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),

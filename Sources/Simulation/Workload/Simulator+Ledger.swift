@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// What those clients do that work on several keys at once, and hold a lease.
+/// State of the workloads on the `ledger:` keys: list-append transactions, a job queue and a lease.
 struct Ledger {
     static let lists = (0..<LedgerHistory.lists).map { Key(Array("ledger:\($0)".utf8)) }
     static let lease: Key = "ledger:lease"
@@ -10,10 +10,11 @@ struct Ledger {
 
     var history = LedgerHistory()
     var jobs = QueueHistory()
-    /// What was left in the queue is known.
+    /// Whether the final read of the queue has completed.
     var hasSeenRest = false
     var leases: LeaseHistory
-    /// What each client holds: the number of its holding and the value that proves it.
+    /// The lease that each client holds: its number in the `LeaseHistory` and the value needed to
+    /// release it.
     var held: [Int: (number: Int, value: [UInt8])] = [:]
 
     init(skew: Duration) {
@@ -49,12 +50,12 @@ extension Simulator {
         let commands = Ledger.lists.map { list in
             [Array("lrange".utf8), list.bytes, Array("0".utf8), Array("-1".utf8)]
         }
-        note { "c\(client) \(calls.count) look at n\(machine.index)" }
+        note { "c\(client) \(calls.count) read lists at n\(machine.index)" }
         let number = ledger.history.beginLook()
         send(Program(.commands(commands)), .look(number), of: client, at: machine)
     }
 
-    /// Some jobs at once, at either end.
+    /// Pushes one to eight jobs onto a random end of the queue.
     private func add(of client: Int, at machine: Machine) {
         let jobs = (0..<Int.random(in: 1...8, using: &dice)).map { _ in ledger.jobs.beginAdding() }
         let command = Bool.random(using: &dice) ? "lpush" : "rpush"
@@ -77,7 +78,7 @@ extension Simulator {
         }
     }
 
-    /// Gives the lease back, or asks for it.
+    /// Releases the lease if the client holds it, and otherwise tries to acquire it.
     private func lease(of client: Int, at machine: Machine) {
         if let held = ledger.held.removeValue(forKey: client) {
             ledger.leases.release(held.number, at: now)
@@ -100,7 +101,7 @@ extension Simulator {
             switch response {
             case .operated(.array(let replies), _) where replies.allSatisfy(\.isNumber):
                 ledger.history.endTransfer(transfer, hasHappened: true)
-            case .operated(let reply, _): complaints.append("transfer \(transfer): \(reply)")
+            case .operated(let reply, _): complaints.append("transfer \(transfer): unexpected reply \(reply)")
             case .failure(let failure) where failure.isDefinite:
                 ledger.history.endTransfer(transfer, hasHappened: false)
             default: break
@@ -119,7 +120,7 @@ extension Simulator {
             switch response {
             case .operated(.integer, _):
                 for job in jobs { ledger.jobs.endAdding(job, hasHappened: true) }
-            case .operated(let reply, _): complaints.append("adding \(jobs): \(reply)")
+            case .operated(let reply, _): complaints.append("enqueue of \(jobs): unexpected reply \(reply)")
             case .failure(let failure) where failure.isDefinite:
                 for job in jobs { ledger.jobs.endAdding(job, hasHappened: false) }
             default: break
@@ -129,7 +130,7 @@ extension Simulator {
             case .operated(.array(let replies), _):
                 ledger.jobs.endTaking(number, found: OperationReply.array(replies).numbers)
             case .operated(.null, _): ledger.jobs.endTaking(number, found: [])
-            case .operated(let reply, _): complaints.append("taking: \(reply)")
+            case .operated(let reply, _): complaints.append("dequeue: unexpected reply \(reply)")
             case .failure(let failure) where failure.isDefinite:
                 ledger.jobs.endTaking(number, found: [])
             default: break
@@ -142,7 +143,7 @@ extension Simulator {
         }
     }
 
-    /// After the faults: one last look, and the verdict.
+    /// Reads the lists and the queue after the faults have ended, and checks all three histories.
     func judgeLedger() {
         guard plan.hasLedger else { return }
         let before = ledger.history.looked

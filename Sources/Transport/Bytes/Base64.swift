@@ -1,17 +1,18 @@
-/// RFC 4648, in the letters of everyday.
+/// Base64 encoding with the standard alphabet (RFC 4648).
 package enum Base64 {
-    /// With padding.
+    /// Appends the encoding of `data` to `bytes`, with `=` padding.
     package static func append(_ data: [UInt8], to bytes: inout [UInt8]) {
         append(data, in: .standard, to: &bytes)
         bytes += repeatElement(UInt8(ascii: "="), count: (3 - data.count % 3) % 3)
     }
 
-    /// What padding follows is the caller's to check; nil for what is no encoding of bytes, so that
-    /// each text has its own.
+    /// Decodes Base64 text; the caller must check and strip the padding. Returns nil for invalid or
+    /// non-canonical input, so no two texts decode to the same bytes.
     package static func decoded(_ letters: some Sequence<UInt8>) -> [UInt8]? {
         decoded(letters, in: .standard)
     }
 
+    /// The 64 characters of a Base64 variant. Variants differ only in the last two.
     struct Alphabet {
         fileprivate let letters: [UInt8]
 
@@ -24,7 +25,7 @@ package enum Base64 {
         static let url = Alphabet("-_")
     }
 
-    /// Without padding.
+    /// Appends the encoding of `data` to `bytes`, without padding.
     static func append(_ data: [UInt8], in alphabet: Alphabet, to bytes: inout [UInt8]) {
         var bits = 0
         var count = 0

@@ -1,4 +1,4 @@
-/// RFC 4648 with the letters that URLs and file names may hold, without padding.
+/// Base64 encoding with the URL- and filename-safe alphabet and no padding (RFC 4648 §5).
 package enum Base64URL {
     package static func encoded(_ bytes: [UInt8]) -> String {
         var text: [UInt8] = []
@@ -6,7 +6,8 @@ package enum Base64URL {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Nil for what `encoded` never gives: each text has its own bytes.
+    /// Decodes `text`. Returns nil for any text that `encoded` cannot produce, so no two texts
+    /// decode to the same bytes.
     package static func decoded(_ text: String) -> [UInt8]? {
         Base64.decoded(text.utf8, in: .url)
     }

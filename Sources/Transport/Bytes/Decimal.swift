@@ -1,4 +1,4 @@
-/// Writes at most 20 characters and returns how many.
+/// Writes `number` as ASCII decimal digits and returns the number of bytes written, at most 20.
 func writeDecimal(_ number: Int64, at start: UnsafeMutablePointer<UInt8>) -> Int {
     let magnitude = number.magnitude
     guard number < 0 else { return writeDigits(magnitude, at: start) }

@@ -1,6 +1,6 @@
-/// Bytes on their way in or out: appended at the tail, consumed at the head, in one block of
-/// memory that is reused. It grows when it must; whether it may is the owner's question, asked
-/// with `count` against a limit before more is put in.
+/// A byte queue for I/O, backed by one reusable allocation. Bytes are appended at the tail and
+/// consumed at the head. The buffer grows on demand and has no limit of its own: the caller must
+/// check `count` against its limit before appending.
 package struct IOBuffer: ~Copyable {
     private var base: UnsafeMutableRawPointer?
     private var head = 0
@@ -16,8 +16,8 @@ package struct IOBuffer: ~Copyable {
     package var count: Int { tail - head }
     package var isEmpty: Bool { tail == head }
 
-    /// What was appended and not consumed. Valid until the next call that changes the buffer;
-    /// a decoder may rewrite these bytes in place.
+    /// The bytes appended but not yet consumed. The pointer is valid until the next mutating call.
+    /// A decoder may rewrite these bytes in place.
     package var readable: UnsafeMutableRawBufferPointer {
         guard let base, tail > head else {
             return UnsafeMutableRawBufferPointer(start: nil, count: 0)
@@ -25,11 +25,11 @@ package struct IOBuffer: ~Copyable {
         return UnsafeMutableRawBufferPointer(start: base + head, count: tail - head)
     }
 
-    /// A copy of `readable`: for tests and cold paths.
+    /// A copy of `readable`, for tests and code that is not performance-critical.
     package var bytes: [UInt8] { Array(readable) }
 
     package mutating func consume(_ amount: Int) {
-        precondition(amount >= 0 && amount <= count, "consume \(amount) of \(count) bytes")
+        precondition(amount >= 0 && amount <= count, "cannot consume \(amount) of \(count) bytes")
         head += amount
         if head == tail {
             head = 0
@@ -42,13 +42,13 @@ package struct IOBuffer: ~Copyable {
         tail = 0
     }
 
-    /// Forgets what was appended after the first `amount` readable bytes.
+    /// Discards everything after the first `amount` readable bytes.
     package mutating func truncate(to amount: Int) {
-        precondition(amount >= 0 && amount <= count, "truncate to \(amount) of \(count) bytes")
+        precondition(amount >= 0 && amount <= count, "cannot truncate \(count) bytes to \(amount)")
         tail = head + amount
     }
 
-    /// Gives the memory back when nothing is in it and it is larger than `kept` bytes.
+    /// Frees the allocation if the buffer is empty and its capacity exceeds `retained` bytes.
     package mutating func shrink(keeping kept: Int = 0) {
         guard isEmpty, capacity > kept else { return }
         base?.deallocate()
@@ -56,12 +56,14 @@ package struct IOBuffer: ~Copyable {
         (head, tail, capacity) = (0, 0, 0)
     }
 
-    /// Room for `amount` more bytes, so that appending them moves nothing.
+    /// Ensures that `amount` more bytes can be appended without moving or reallocating the
+    /// contents.
     package mutating func reserve(_ amount: Int) {
         if capacity - tail < amount { makeRoom(amount) }
     }
 
-    /// At least `amount` bytes to write into, then `commit` what was written.
+    /// Returns at least `amount` writable bytes at the tail. Call `commit` with the number of bytes
+    /// written.
     package mutating func prepare(_ amount: Int) -> UnsafeMutableRawBufferPointer {
         reserve(max(amount, 1))
         return UnsafeMutableRawBufferPointer(
@@ -69,7 +71,7 @@ package struct IOBuffer: ~Copyable {
     }
 
     package mutating func commit(_ amount: Int) {
-        precondition(amount >= 0 && amount <= capacity - tail, "commit \(amount) bytes")
+        precondition(amount >= 0 && amount <= capacity - tail, "cannot commit \(amount) bytes: outside the prepared space")
         tail += amount
     }
 
@@ -93,7 +95,7 @@ package struct IOBuffer: ~Copyable {
         text.withUTF8 { append(UnsafeRawBufferPointer($0)) }
     }
 
-    /// Puts bytes before those that wait to be read.
+    /// Inserts `bytes` in front of the readable bytes.
     package mutating func prepend(_ bytes: [UInt8]) {
         var whole = IOBuffer(capacity: bytes.count + count)
         whole.append(bytes)
@@ -107,20 +109,22 @@ package struct IOBuffer: ~Copyable {
         tail += 1
     }
 
-    /// The decimal digits of `number`, with a minus sign when negative.
+    /// Appends `number` as ASCII decimal digits, with a minus sign if it is negative.
     package mutating func append(decimal number: Int64) {
         let start = writer(reserving: 20)
         tail += writeDecimal(number, at: start)
     }
 
-    /// Where to write at least `amount` bytes by hand; `commit` says how many were written.
+    /// Returns a pointer to at least `amount` writable bytes at the tail. Call `commit` with the
+    /// number of bytes written.
     mutating func writer(reserving amount: Int) -> UnsafeMutablePointer<UInt8> {
         reserve(amount)
         return (base.unsafelyUnwrapped + tail).assumingMemoryBound(to: UInt8.self)
     }
 
-    /// Moves what is left to the front when at least half of the block is consumed; otherwise
-    /// doubles. Either way each byte is moved O(1) times on average.
+    /// Frees `amount` bytes at the tail. Moves the unread bytes to the front if at least half of
+    /// the allocation is consumed and that suffices; otherwise at least doubles the allocation.
+    /// Either way each byte is moved an amortised O(1) times.
     private mutating func makeRoom(_ amount: Int) {
         let live = count
         if let base, head >= capacity / 2, capacity - live >= amount {
@@ -140,7 +144,7 @@ package struct IOBuffer: ~Copyable {
     }
 }
 
-// One owner at a time: the memory is reachable through this value only, which cannot be copied.
+// Sendable: the memory is reachable only through this noncopyable value, so it has a single owner.
 extension IOBuffer: @unchecked Sendable {}
 
 extension Int {

@@ -1,24 +1,27 @@
 package import GrepvineDistCore
 
-/// Decides which datagrams and frames get lost, come late or come twice. Pure: time comes from the
-/// caller, dice from a seed. It holds nothing back itself, it only says until when.
+/// Decides which datagrams and frames are dropped, delayed or duplicated. The injector is
+/// deterministic: the caller supplies the time, and randomness comes from a seed. It computes
+/// delivery times but does not queue traffic; `FaultFilter` does.
 package struct FaultInjector: Sendable {
+    /// The direction of traffic, as seen from this node.
     package enum Direction: UInt8, CaseIterable, Sendable {
         case incoming = 1
         case outgoing = 2
     }
 
-    /// What travels: a stream keeps its order whatever its frames go through, datagrams do not.
+    /// The kind of message being judged. Frames on a connection stay in order even when delayed;
+    /// datagrams may be reordered.
     package enum Carrier: Sendable {
         case datagram
         case frame
     }
 
-    /// What becomes of one datagram or frame.
+    /// The decision for one datagram or frame: how many copies to deliver, and when.
     package struct Fate: Hashable, Sendable {
-        /// How often it arrives: 0 to 2.
+        /// The number of copies to deliver: 0 (dropped), 1, or 2 (duplicated).
         package var copies: Int
-        /// Nil for at once.
+        /// The delivery time, or nil to deliver immediately.
         package var due: Instant?
 
         package init(copies: Int, due: Instant? = nil) {
@@ -30,7 +33,8 @@ package struct FaultInjector: Sendable {
         package static let lost = Fate(copies: 0)
     }
 
-    /// A way that faults are said for; a nil peer stands for all that nothing is said for.
+    /// The traffic that a rule applies to: one peer in one direction. A nil peer matches every peer
+    /// without a rule of its own.
     package struct Way: Hashable, Comparable, Sendable {
         package var peer: NodeID?
         package var direction: Direction
@@ -50,6 +54,7 @@ package struct FaultInjector: Sendable {
         }
     }
 
+    /// The faults to inject into one flow, with an optional expiry time.
     package struct Rule: Hashable, Sendable {
         package var faults: Faults
         package var end: Instant?
@@ -57,7 +62,8 @@ package struct FaultInjector: Sendable {
 
     package private(set) var rules: [Way: Rule] = [:]
     package private(set) var counts = ChaosCounts()
-    /// When the last frame arrives that was sent that way: later ones do not overtake it.
+    /// The delivery time of the last delayed frame of each flow. Later frames are not delivered
+    /// before it.
     private var lastDue: [Way: Instant] = [:]
     private var dice: SeededGenerator
 
@@ -67,7 +73,7 @@ package struct FaultInjector: Sendable {
         rules[way] = Rule(faults: faults, end: end)
     }
 
-    /// Forgets what was said for this peer, or everything.
+    /// Removes the rules for `peer`, or all rules if `peer` is nil.
     package mutating func heal(_ peer: NodeID?) {
         guard let peer else {
             rules = [:]
@@ -78,7 +84,7 @@ package struct FaultInjector: Sendable {
         }
     }
 
-    /// Takes away the rules whose time is over, and says which.
+    /// Removes the expired rules and returns their flows.
     package mutating func expire(_ now: Instant) -> [Way] {
         lastDue = lastDue.filter { $0.value > now }
         let over = rules.filter { $0.value.end.map { $0 <= now } ?? false }.keys.sorted()
@@ -88,19 +94,22 @@ package struct FaultInjector: Sendable {
 
     package var nextEnd: Instant { rules.values.compactMap(\.end).min() ?? .distantFuture }
 
-    /// Whether what goes this way must be looked at one by one.
+    /// Returns whether messages in this flow each need a verdict, because a rule applies or an
+    /// earlier frame is still delayed.
     package func screens(_ peer: NodeID?, _ direction: Direction, _ now: Instant) -> Bool {
         if rules.isEmpty && lastDue.isEmpty { return false }
         return faults(peer, direction) != nil
             || lastDue[Way(peer: peer, direction: direction)].map { $0 > now } ?? false
     }
 
-    /// A connection needs both directions.
+    /// Returns whether a rule cuts the link to `peer` in either direction. A TCP connection needs
+    /// both.
     package func isCut(_ peer: NodeID) -> Bool {
         Direction.allCases.contains { faults(peer, $0)?.isCut ?? false }
     }
 
-    /// What becomes of one that travels now. A nil peer is somebody who is no known peer.
+    /// Decides whether to drop, delay or duplicate one message sent or received at `now`. Pass a
+    /// nil peer if the remote end is not a known peer.
     package mutating func fate(
         of carrier: Carrier, _ peer: NodeID?, _ direction: Direction, now: Instant
     ) -> Fate {

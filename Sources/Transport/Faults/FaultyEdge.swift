@@ -1,14 +1,15 @@
 package import GrepvineDistCore
 
-/// The edge of a node whose traffic with peers is disturbed on purpose: what may pass, what is
-/// held back, and how much of each there was. Pure.
+/// Applies injected faults to a node's traffic with its peers: drops, duplicates or delays each
+/// message and counts the results. Performs no I/O.
 package struct FaultyEdge: Sendable {
     package var injector: FaultInjector
     private var held = HeldTraffic(limit: Self.mostHeld)
     private var overflowed: UInt64 = 0
     private let decoder: FrameDecoder
 
-    /// Bytes that are held back in all; past them is as good as lost, and counted (W6).
+    /// The limit on the total size of delayed messages, in bytes. Messages beyond it are dropped
+    /// and counted as overflow (W6).
     package static let mostHeld = 16 << 20
 
     package init(seed: UInt64, largestFrame: Int) {
@@ -23,13 +24,14 @@ package struct FaultyEdge: Sendable {
         return counts
     }
 
-    /// When something is due or a rule ends.
+    /// The earliest time at which a delayed message is due or a rule expires.
     package var nextDue: Instant { min(held.nextDue, injector.nextEnd) }
 
-    /// The next one that was held back and is due.
+    /// Removes and returns the next delayed message that is due at `now`, if any.
     package mutating func take(_ now: Instant) -> HeldTraffic.Item? { held.take(now) }
 
-    /// How often a datagram is to go on at once: 0 to 2.
+    /// Applies faults to a datagram and returns the number of copies (0 to 2) to deliver
+    /// immediately. Delayed copies are queued.
     package mutating func screen(
         datagram: [UInt8], _ peer: NodeID?, _ direction: FaultInjector.Direction,
         on way: HeldTraffic.Way, now: Instant
@@ -40,9 +42,9 @@ package struct FaultyEdge: Sendable {
         return 0
     }
 
-    /// Puts the frames that may go on at once into `passing`. Gives the bytes that were looked at:
-    /// all whole frames, or everything when it holds something that is no frame, which whoever
-    /// reads it next will find out.
+    /// Applies faults to each complete frame in `frames` and appends those to be delivered
+    /// immediately to `passing`. Returns the number of bytes processed. From the first invalid
+    /// frame on, the input is passed through unchanged, so that the next decoder reports the error.
     package mutating func screen(
         frames: UnsafeRawBufferPointer, _ peer: NodeID, _ direction: FaultInjector.Direction,
         on way: HeldTraffic.Way, now: Instant, into passing: inout IOBuffer

@@ -1,17 +1,18 @@
 package import GrepvineDistCore
 
-/// Datagrams and frames that are held back until they are due, within a bound (W6). What is due at
-/// the same time leaves in the order of coming.
+/// A size-limited queue (W6) of datagrams and frames delayed by fault injection, ordered by
+/// delivery time. Items with the same delivery time leave in FIFO order.
 package struct HeldTraffic: Sendable {
-    /// Where one goes on to.
+    /// The socket or connection that a delayed message is sent on or was received from.
     package enum Way: Hashable, Sendable {
         case datagram(to: SocketAddress)
         case arrivedDatagram(from: Address)
-        /// A frame to send on this connection, or one that came on it.
+        /// A frame to be sent on the connection `session`; `incomingFrame` is one received on it.
         case frame(session: UInt64)
         case arrivedFrame(session: UInt64)
     }
 
+    /// A delayed datagram or frame with its delivery time.
     package struct Item: Sendable {
         package let way: Way
         package let bytes: [UInt8]
@@ -23,19 +24,20 @@ package struct HeldTraffic: Sendable {
         }
     }
 
-    /// Bytes that are held at most.
+    /// The maximum total size of the queued messages, in bytes.
     private let limit: Int
     package private(set) var bytes = 0
-    /// A binary heap, the next one first.
+    /// A binary min-heap ordered by delivery time.
     private var items: [Item] = []
     private var number: UInt64 = 0
 
     package init(limit: Int) { self.limit = limit }
 
-    /// When the next one is due.
+    /// The earliest delivery time, or `.distantFuture` if the queue is empty.
     package var nextDue: Instant { items.first?.due ?? .distantFuture }
 
-    /// False when there is no room.
+    /// Queues a message until `due`. Returns false and queues nothing if that would exceed the size
+    /// limit.
     package mutating func hold(_ bytes: [UInt8], on way: Way, until due: Instant) -> Bool {
         guard self.bytes + bytes.count <= limit else { return false }
         self.bytes += bytes.count
@@ -49,7 +51,7 @@ package struct HeldTraffic: Sendable {
         return true
     }
 
-    /// The next one that is due; nil when none is.
+    /// Removes and returns the earliest item, or returns nil if no item is due at `now`.
     package mutating func take(_ now: Instant) -> Item? {
         guard nextDue <= now else { return nil }
         items.swapAt(0, items.count - 1)

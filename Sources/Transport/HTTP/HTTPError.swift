@@ -1,5 +1,5 @@
-/// Why bytes are no request that is answered here. Answer with the status and close: what follows
-/// could be anything.
+/// A malformed or unsupported HTTP request. The server must respond with `status` and close the
+/// connection, because the start of the next request is unknown.
 package struct HTTPError: Error, Hashable, Sendable {
     package let status: Int
     package let reason: String
@@ -10,11 +10,12 @@ package struct HTTPError: Error, Hashable, Sendable {
     }
 }
 
+/// Size limits for an HTTP request.
 package struct HTTPLimits: Hashable, Sendable {
-    /// Bytes of the request line and all headers.
+    /// The maximum combined size of the request line and headers, in bytes.
     package var head: Int
     package var headers: Int
-    /// Bytes of a body.
+    /// The maximum size of the request body, in bytes.
     package var body: Int
 
     package init(head: Int = 16 << 10, headers: Int = 100, body: Int = 64 << 20) {

@@ -1,9 +1,9 @@
-/// `GET /path?query HTTP/1.1`
+/// The parsed first line of an HTTP request, such as `GET /path?query HTTP/1.1`.
 struct HTTPRequestLine {
     let method: String
     let path: String
     let query: String?
-    /// HTTP/1.1 rather than 1.0.
+    /// True for HTTP/1.1, false for HTTP/1.0.
     let isCurrent: Bool
 
     init(_ line: Substring) throws(HTTPError) {
@@ -16,7 +16,7 @@ struct HTTPRequestLine {
         case "HTTP/1.0": isCurrent = false
         default:
             throw parts[2].hasPrefix("HTTP/")
-                ? HTTPError(505, "only HTTP/1.1 and HTTP/1.0 are spoken here")
+                ? HTTPError(505, "only HTTP/1.1 and HTTP/1.0 are supported")
                 : HTTPError(400, "the request line is malformed")
         }
         method = String(parts[0])
@@ -26,7 +26,8 @@ struct HTTPRequestLine {
         query = mark.map { String(target[target.index(after: $0)...]) }
     }
 
-    /// The target without scheme and host, which a proxy's client may send along.
+    /// Returns the request target in origin form, stripping the scheme and host that a client may
+    /// send when it uses a proxy.
     private static func originForm(
         _ target: Substring, method: Substring
     ) throws(HTTPError) -> Substring {
@@ -41,13 +42,14 @@ struct HTTPRequestLine {
     }
 }
 
-/// The headers of one request, and what the framing needs of them.
+/// The headers of one request. Derives the body length and keep-alive behaviour from them.
 struct HTTPFields {
     private(set) var headers: [HTTPHeader] = []
 
     mutating func add(_ line: Substring, limit: Int) throws(HTTPError) {
-        guard headers.count < limit else { throw HTTPError(431, "more than \(limit) headers") }
-        // A line that starts with a space would continue the last one (obs-fold): no token does.
+        guard headers.count < limit else { throw HTTPError(431, "too many headers, the limit is \(limit)") }
+        // This also rejects obsolete line folding (obs-fold), because a token cannot start with a
+        // space.
         guard let colon = line.firstIndex(of: ":"), isToken(line[..<colon]) else {
             throw HTTPError(400, "a header is malformed")
         }
@@ -55,20 +57,21 @@ struct HTTPFields {
             HTTPHeader(line[..<colon].lowercased(), trimmed(line[line.index(after: colon)...])))
     }
 
-    /// Bytes that follow the head.
+    /// Validates the Host, Expect, Transfer-Encoding and Content-Length headers and returns the
+    /// body length in bytes.
     func bodyLength(isCurrent: Bool, limit: Int) throws(HTTPError) -> Int {
         let hosts = values("host")
         guard hosts.count == 1 || (hosts.isEmpty && !isCurrent) else {
-            throw HTTPError(400, "there must be exactly one Host header")
+            throw HTTPError(400, "exactly one Host header is required")
         }
         guard values("expect").isEmpty || expectsContinue else {
-            throw HTTPError(417, "the only expectation met is 100-continue")
+            throw HTTPError(417, "only Expect: 100-continue is supported")
         }
         let lengths = values("content-length")
         let codings = values("transfer-encoding")
         guard codings.isEmpty else {
             guard lengths.isEmpty, isCurrent else {
-                throw HTTPError(400, "Transfer-Encoding contradicts Content-Length or HTTP/1.0")
+                throw HTTPError(400, "Transfer-Encoding cannot be used with Content-Length or HTTP/1.0")
             }
             throw HTTPError(411, "send a Content-Length instead of a Transfer-Encoding")
         }
@@ -99,7 +102,7 @@ struct HTTPFields {
     }
 }
 
-/// Without the spaces and tabs around it.
+/// Returns `text` without leading and trailing spaces and tabs.
 private func trimmed(_ text: Substring) -> String {
     var rest = text
     while let first = rest.utf8.first, first == 0x20 || first == 0x09 { rest.removeFirst() }
@@ -107,7 +110,8 @@ private func trimmed(_ text: Substring) -> String {
     return String(rest)
 }
 
-/// RFC 9110's token: letters, digits and a few marks, at least one.
+/// Returns whether `text` is a token as defined by RFC 9110: one or more letters, digits or
+/// permitted punctuation characters.
 private func isToken(_ text: Substring) -> Bool {
     !text.isEmpty
         && text.utf8.allSatisfy { byte in

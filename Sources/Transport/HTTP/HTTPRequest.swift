@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// One header field; the name is in lower case.
+/// An HTTP header field with a lowercase name.
 package struct HTTPHeader: Hashable, Sendable {
     package let name: String
     package let value: String
@@ -11,32 +11,34 @@ package struct HTTPHeader: Hashable, Sendable {
     }
 }
 
-/// One whole request. The body is left where it lies in the input.
+/// A complete HTTP request. The body is not copied; `body` locates it in the input buffer.
 package struct HTTPRequest: Hashable, Sendable {
-    /// As sent: methods are case-sensitive.
+    /// The method exactly as sent; methods are case-sensitive.
     package let method: String
-    /// Starts with a slash (or is `*`), still percent-encoded.
+    /// The request path, still percent-encoded. Starts with a slash, or is `*`.
     package let path: String
-    /// What follows the question mark, still encoded; nil without one.
+    /// The query string after the `?`, still percent-encoded; nil if the target has none.
     package let query: String?
     package let headers: [HTTPHeader]
     /// Whether the connection stays open after the response.
     package let keepsAlive: Bool
-    /// The client speaks HTTP/1.1 and so takes a body in chunks.
+    /// Whether the client uses HTTP/1.1 and therefore accepts a response with chunked transfer
+    /// encoding.
     package let takesChunks: Bool
-    /// Offsets in the bytes that were decoded.
+    /// The byte range of the body within the decoder's input.
     package let body: Range<Int>
 
-    /// Bytes to consume: head and body.
+    /// The size of the request in bytes, including head and body. The caller consumes this many
+    /// bytes.
     package var length: Int { body.upperBound }
-    /// The response has headers and no body.
+    /// Whether this is a HEAD request, whose response has headers but no body.
     package var isHead: Bool { method == "HEAD" }
 
-    /// The first value of a header, named in lower case.
+    /// Returns the value of the first header called `name`, which must be lowercase.
     package func header(_ name: String) -> String? { headers.first { $0.name == name }?.value }
 
-    /// The bytes of each part of the path, decoded: `/v1/keys/a%2Fb` has three. Nil when an escape
-    /// is malformed.
+    /// The percent-decoded path segments; `/v1/keys/a%2Fb` has three. Nil if an escape is
+    /// malformed.
     package var pathParts: [[UInt8]]? {
         var parts: [[UInt8]] = []
         for part in path.utf8.dropFirst().split(
@@ -48,8 +50,8 @@ package struct HTTPRequest: Hashable, Sendable {
         return parts
     }
 
-    /// The query's parameters in their order, decoded; one without `=` has an empty value. Nil when
-    /// an escape is malformed.
+    /// The percent-decoded query parameters, in order. A parameter without `=` has an empty value.
+    /// Nil if an escape is malformed.
     package var parameters: [HTTPParameter]? {
         var parameters: [HTTPParameter] = []
         for item in (query ?? "").utf8.split(separator: UInt8(ascii: "&")) {
@@ -64,7 +66,7 @@ package struct HTTPRequest: Hashable, Sendable {
     }
 }
 
-/// One parameter of a query, decoded: any bytes.
+/// A percent-decoded query parameter. The name and value may contain arbitrary bytes.
 package struct HTTPParameter: Hashable, Sendable {
     package let name: [UInt8]
     package let value: [UInt8]

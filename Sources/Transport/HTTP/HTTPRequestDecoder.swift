@@ -1,20 +1,23 @@
+/// The result of trying to decode one HTTP request.
 package enum HTTPRequestOutcome: Hashable, Sendable {
-    /// Wait until there are at least `total` bytes. `sendContinue` says that the client holds its
-    /// body back until it is told to go on (`appendHTTPContinue`): once per request.
+    /// The request is incomplete; retry when the input has at least `total` bytes. If
+    /// `sendContinue` is true, the client is waiting for `100 Continue` before it sends the body:
+    /// call `appendHTTPContinue` once per request.
     case needMore(total: Int, sendContinue: Bool)
-    /// Consume its `length` when done.
+    /// A complete request. The caller consumes `length` bytes after handling it.
     case request(HTTPRequest)
     case invalid(HTTPError)
 }
 
-/// Cuts a stream into HTTP/1.1 requests, strictly: where two servers could read the same bytes
-/// differently, they are refused. Bodies have a Content-Length or are empty.
+/// A strict HTTP/1.1 request parser. It rejects input that two servers could interpret differently
+/// (request smuggling). A request with a body must have a Content-Length.
 package struct HTTPRequestDecoder: Sendable {
     package let limits: HTTPLimits
 
     package init(limits: HTTPLimits = HTTPLimits()) { self.limits = limits }
 
-    /// The request at the start of `bytes`. Holds no state: give the same bytes with more behind.
+    /// Decodes the request at the start of `bytes`. The decoder is stateless: after `needMore`,
+    /// call again with the same bytes plus the new input.
     package func decode(_ bytes: UnsafeRawBufferPointer) -> HTTPRequestOutcome {
         do {
             guard let end = try headEnd(bytes) else {
@@ -40,8 +43,8 @@ package struct HTTPRequestDecoder: Sendable {
         }
     }
 
-    /// The offset behind the empty line; nil when it has not come yet. Bytes that no head may
-    /// hold are refused as soon as they are seen.
+    /// Returns the offset just past the empty line that ends the headers, or nil if that line has
+    /// not arrived. Throws as soon as it sees a byte that is illegal in a request line or header.
     private func headEnd(_ bytes: UnsafeRawBufferPointer) throws(HTTPError) -> Int? {
         var index = 0
         var lineStart = 0
@@ -51,7 +54,7 @@ package struct HTTPRequestDecoder: Sendable {
             if byte == 0x0d {
                 guard index + 1 < bound else { break }
                 guard bytes[index + 1] == 0x0a else {
-                    throw HTTPError(400, "a carriage return stands alone")
+                    throw HTTPError(400, "carriage return without a line feed")
                 }
                 index += 2
                 if index - lineStart == 2 { return index }
@@ -59,18 +62,19 @@ package struct HTTPRequestDecoder: Sendable {
                 continue
             }
             guard byte >= 0x20 && byte != 0x7f || byte == 0x09 else {
-                throw HTTPError(400, "a control character stands in the head")
+                throw HTTPError(400, "control character in the request line or headers")
             }
             index += 1
         }
         guard bytes.count < limits.head else {
-            throw HTTPError(431, "the head is longer than \(limits.head) bytes")
+            throw HTTPError(431, "request line and headers exceed the limit of \(limits.head) bytes")
         }
         return nil
     }
 }
 
-/// Lines of a head that ends with CRLF, as text: every byte is printable or a tab by now.
+/// Iterates over the request line and header lines as text. The input must already be validated:
+/// every line ends in CRLF and contains no ASCII control character other than tab.
 private struct HTTPLines {
     let bytes: UnsafeRawBufferPointer
     private var offset = 0

@@ -1,7 +1,7 @@
-/// Responses, straight into the output buffer.
+/// Serialises HTTP responses directly into an output buffer.
 extension IOBuffer {
-    /// A whole response. To a HEAD request pass `isHead`: the length is that of the body, which is
-    /// left out.
+    /// Appends a complete response. With `isHead` (for a HEAD request), Content-Length is the size
+    /// of `body` but the body is omitted.
     package mutating func appendHTTPResponse(
         status: Int, headers: [HTTPHeader] = [], body: UnsafeRawBufferPointer, keepsAlive: Bool,
         isHead: Bool = false
@@ -22,9 +22,9 @@ extension IOBuffer {
         }
     }
 
-    /// The head alone. Without a length the body follows in chunks, for HTTP/1.1 clients only, or
-    /// else ends with the connection. 204 and 304 never have a body, and no length is written for
-    /// them.
+    /// Appends the status line and headers. If `bodyLength` is nil, the body either uses chunked
+    /// encoding (`isChunked`, for HTTP/1.1 clients only) or ends when the connection closes.
+    /// Statuses 204 and 304 never have a body and get no length header.
     package mutating func appendHTTPHead(
         status: Int, headers: [HTTPHeader] = [], bodyLength: Int?, inChunks: Bool = true,
         keepsAlive: Bool
@@ -45,7 +45,8 @@ extension IOBuffer {
         append("\r\n")
     }
 
-    /// One piece of a body without a length; an empty piece is left out, for it would end it.
+    /// Appends one chunk of a chunked body. An empty chunk is skipped, because it would terminate
+    /// the body.
     package mutating func appendHTTPChunk(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count > 0 else { return }
         append(text: String(bytes.count, radix: 16))
@@ -56,7 +57,7 @@ extension IOBuffer {
 
     package mutating func appendHTTPLastChunk() { append("0\r\n\r\n") }
 
-    /// Tells a client that holds its body back to send it.
+    /// Appends `100 Continue`, which asks a waiting client to send the request body.
     package mutating func appendHTTPContinue() { append("HTTP/1.1 100 Continue\r\n\r\n") }
 
     private mutating func framing(_ bodyLength: Int?, _ inChunks: Bool) {
@@ -69,7 +70,8 @@ extension IOBuffer {
         append("\r\n")
     }
 
-    /// Text that cannot end its line, whatever is in it.
+    /// Appends a header name or value, replacing control characters other than tab with spaces to
+    /// prevent header injection.
     private mutating func field(_ text: String) {
         let mark = count
         append(text: text)

@@ -1,4 +1,4 @@
-/// The words that go with a status.
+/// Reason phrases for HTTP status codes.
 package enum HTTPStatus {
     package static func phrase(_ status: Int) -> String {
         phrases[status] ?? (status < 400 ? "OK" : "Error")

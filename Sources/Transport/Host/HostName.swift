@@ -4,9 +4,9 @@
     import Glibc
 #endif
 
-/// What this machine calls itself.
+/// This machine's host name, and node names derived from it.
 package enum HostName {
-    /// Up to the first dot; `localhost` when the system does not know.
+    /// The host name up to the first dot, or `localhost` if the system reports none.
     package static var own: String {
         var buffer = [CChar](repeating: 0, count: 256)
         guard gethostname(&buffer, buffer.count - 1) == 0 else { return "localhost" }
@@ -15,8 +15,8 @@ package enum HostName {
         return name.isEmpty ? "localhost" : name
     }
 
-    /// The name of a node on a host, different for each port. A long host name is cut: a node's has
-    /// 64 bytes at most.
+    /// Returns the node name `host-port`. The host part is truncated to fit the 64-byte limit on
+    /// node names.
     package static func withPort(_ port: String, of host: String) -> String {
         var host = host
         while host.utf8.count + 1 + port.utf8.count > 64 { host.removeLast() }

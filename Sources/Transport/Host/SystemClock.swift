@@ -6,14 +6,14 @@ package import GrepvineDistCore
     import Glibc
 #endif
 
-/// The clocks of this machine.
+/// Reads the operating system's monotonic and wall clocks.
 package enum SystemClock {
     package static func now() -> Moment { Moment(instant: instant(), wall: wall()) }
 
-    /// Monotonic.
+    /// Returns the current time of the monotonic clock.
     package static func instant() -> Instant { Instant(nanoseconds: read(CLOCK_MONOTONIC)) }
 
-    /// Whatever somebody set it to.
+    /// Returns the wall-clock time, which can jump when the system time is set.
     package static func wall() -> WallTime {
         WallTime(milliseconds: read(CLOCK_REALTIME) / 1_000_000)
     }

@@ -6,12 +6,13 @@ import CLinux
     import Glibc
 #endif
 
-/// A named thread of the system that runs one body once, and is joined; `detach` starts one that
-/// nobody joins.
+/// A named POSIX thread that runs one closure and must be joined. Use `detach` to start a thread
+/// that is never joined.
 package final class WorkerThread: @unchecked Sendable {
-    // Sendable: `thread` is written once, before anybody else holds the object.
+    // Sendable: `thread` is written once, during initialisation, before the object is shared.
     private var thread = pthread_t()
 
+    /// The thread name and closure, boxed to pass through `pthread_create`.
     private final class Start {
         let name: String
         let body: @Sendable () -> Void
@@ -27,7 +28,8 @@ package final class WorkerThread: @unchecked Sendable {
         precondition(code == 0, "pthread_create: error \(code)")
     }
 
-    /// False when the system has no room for another thread, and then `body` never runs.
+    /// Runs `body` on a new detached thread. Returns false, without running `body`, if the system
+    /// cannot create a thread.
     package static func detach(_ name: String, body: @escaping @Sendable () -> Void) -> Bool {
         var thread = pthread_t()
         guard create(&thread, Start(name, body)) == 0 else { return false }
@@ -49,6 +51,6 @@ package final class WorkerThread: @unchecked Sendable {
         return code
     }
 
-    /// Waits for the end of the body. Call once.
+    /// Blocks until the thread's closure has returned. Call only once.
     package func join() { pthread_join(thread, nil) }
 }

@@ -23,7 +23,7 @@ extension JSONTokenizer {
         case .object: return .object(try decodeMembers())
         case .number:
             let value = number
-            guard value.isFinite else { throw invalidToken("the number is out of range") }
+            guard value.isFinite else { throw invalidToken("number out of range") }
             return .number(value)
         case .array:
             var elements: [JSONValue] = []
@@ -38,7 +38,7 @@ extension JSONTokenizer {
         while try nextMember() {
             let name = try decodeString()
             guard names.insert(name).inserted else {
-                throw invalidToken("the name \(JSONWriter.quoted(name)) comes twice")
+                throw invalidToken("duplicate member name \(JSONWriter.quoted(name))")
             }
             members.append(JSONValue.Member(name, try decodeValue()))
         }
@@ -47,7 +47,7 @@ extension JSONTokenizer {
 
     private func decodeString() throws(JSONError) -> String {
         guard let text = String(validating: string, as: UTF8.self) else {
-            throw invalidToken("the string is not UTF-8")
+            throw invalidToken("string is not valid UTF-8")
         }
         return text
     }

@@ -1,5 +1,6 @@
 /// A decoded JSON text (RFC 8259).
 package enum JSONValue: Hashable, Sendable {
+    /// A name and value in a JSON object.
     package struct Member: Hashable, Sendable {
         package let name: String
         package let value: JSONValue

@@ -8,6 +8,7 @@
 ///         json.array("ports") { $0.value(6379) }
 ///     }
 package struct JSONWriter {
+    /// The whitespace that the writer puts between items.
     package enum Layout: Sendable {
         /// No whitespace.
         case compact

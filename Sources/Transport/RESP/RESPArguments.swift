@@ -1,16 +1,16 @@
-/// Where an argument lies: its offset from the command's start, and its length.
+/// The location of one argument: its byte offset from the start of the command, and its length.
 package struct RESPPlace: Sendable {
     let offset: UInt32
     let count: UInt32
 }
 
-/// The arguments of one command, its name first. They lie in the input, and are valid until that or
-/// the decoder changes.
+/// The arguments of one RESP command, starting with the command name. They point into the input
+/// buffer and are valid until the buffer or the decoder changes.
 package struct RESPArguments: RandomAccessCollection {
     private let start: UnsafeRawPointer
     private let places: UnsafeBufferPointer<RESPPlace>
 
-    /// The arguments of a command that begins at `start`.
+    /// Creates a view of the command whose bytes begin at `start`.
     package init(of start: UnsafeRawPointer, _ places: UnsafeBufferPointer<RESPPlace>) {
         self.start = start
         self.places = places
@@ -21,11 +21,12 @@ package struct RESPArguments: RandomAccessCollection {
     package var endIndex: Int { places.count }
 
     package subscript(index: Int) -> UnsafeRawBufferPointer {
-        precondition(index >= 0 && index < places.count, "argument \(index) of \(places.count)")
+        precondition(index >= 0 && index < places.count, "argument index \(index) is out of range, the count is \(places.count)")
         let place = places[index]
         return UnsafeRawBufferPointer(start: start + Int(place.offset), count: Int(place.count))
     }
 
-    /// For when the command is looked at again later: its bytes may have moved by then.
+    /// A copy of the argument ranges, for resuming the command later, when its bytes may have
+    /// moved.
     package var saved: [RESPPlace] { Array(places) }
 }

@@ -1,21 +1,22 @@
-/// What a client may send. Checked on what is declared, before anything waits for it.
+/// Size limits for a RESP command. Declared lengths are checked before the data is buffered.
 package struct RESPLimits: Hashable, Sendable {
     package var arguments: Int
-    /// Bytes of one argument.
+    /// The maximum size of one argument, in bytes.
     package var bulk: Int
-    /// Bytes of a whole command.
+    /// The maximum size of an entire command, in bytes.
     package var command: Int
-    /// Bytes of a command written without a length.
+    /// The maximum size of an inline command (a plain text line without length prefixes), in bytes.
     package var inline: Int
 
-    /// No argument of any Redis is longer: whoever announces one speaks another protocol.
+    /// Redis's default limit on a bulk string (512 MiB). A larger declared length is a protocol
+    /// error rather than an oversized command.
     static let longestBulk = 512 << 20
 
     package init(
         arguments: Int = 1 << 22, bulk: Int = 64 << 20, command: Int = 128 << 20,
         inline: Int = 64 << 10
     ) {
-        precondition(command <= Int(UInt32.max), "command limit of \(command) bytes")
+        precondition(command <= Int(UInt32.max), "command limit of \(command) bytes does not fit in 32 bits")
         self.arguments = arguments
         self.bulk = bulk
         self.command = command
@@ -23,54 +24,58 @@ package struct RESPLimits: Hashable, Sendable {
     }
 }
 
-/// One whole command: its arguments are asked of the decoder.
+/// A handle to a fully parsed command. Get its arguments from `RESPCommandDecoder.arguments(of:)`.
 package struct RESPCommand {
     let base: UnsafeMutablePointer<UInt8>
     let first: Int
-    /// How many arguments, the command's name among them. 0 is no command but an empty line or
-    /// array: consume it and answer nothing.
+    /// The number of arguments, including the command name. Zero means an empty line or empty
+    /// array, which the caller consumes without replying.
     package let count: Int
-    /// Bytes to consume.
+    /// The encoded size of the command, in bytes. The caller consumes this many.
     package let length: Int
 }
 
+/// The result of trying to decode one RESP command.
 package enum RESPCommandOutcome {
     case command(RESPCommand)
-    /// Wait until there are at least this many bytes of this command.
+    /// The command is incomplete; retry when at least this many of its bytes are available.
     case needMore(Int)
-    /// A command that is too large, as its lengths say before it has come. Answer it, and pass over
-    /// it with `pass` before the next one.
+    /// The command's declared lengths exceed a limit. The caller replies with an error and discards
+    /// the command with `skip(over:)` before decoding the next one.
     case refused(RESPRefusal)
     case invalid(RESPProtocolError)
 }
 
+/// The size limit that a RESP command exceeded.
 package enum RESPRefusal: Hashable, Sendable {
-    /// One argument has so many bytes.
+    /// One argument is too large; the payload is its declared size in bytes.
     case argument(Int)
-    /// All of it has more than so many.
+    /// The command in total is larger than `limit` bytes.
     case command(limit: Int)
 }
 
-/// Cuts a stream into commands without copying them: arrays of bulk strings, and inline commands.
-/// Half a command is remembered, so give it the same bytes again with more behind them; between
-/// the calls they may move.
+/// An incremental, zero-copy parser for RESP commands: arrays of bulk strings, and inline commands.
+/// The decoder remembers its progress in an incomplete command, so call it again with the same
+/// bytes plus the new input. The bytes may move in memory between calls.
 package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
-    // Sendable: the table is reachable through this value only.
+    // Sendable: the argument table is reachable only through this noncopyable value.
 
     private static let initialCapacity = 64
 
     package let limits: RESPLimits
     private var table: UnsafeMutablePointer<RESPPlace>
     private var capacity = initialCapacity
-    /// Where the current command's arguments start in the table, and where the next one goes.
+    /// `first` is the table index of the current command's first argument; `used` is the next free
+    /// index.
     private var first = 0
     private var used = 0
-    /// Arguments that the current command still lacks; -1 before its header.
+    /// The number of arguments of the current command still to be parsed; -1 until its array header
+    /// is read.
     private var missing = -1
-    /// Offset in the current command of what was not yet looked at.
+    /// The offset of the first unparsed byte within the current command.
     private var position = 0
-    /// A command was refused and has not gone by; then `position` bytes are to go before its next
-    /// argument.
+    /// Whether an oversized command is still being discarded. While true, `position` is the number
+    /// of bytes to skip before that command's next argument.
     package private(set) var isPassing = false
 
     package init(limits: RESPLimits = RESPLimits()) {
@@ -80,10 +85,11 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
 
     deinit { table.deallocate() }
 
-    /// The command at the start of `bytes`. Its arguments are valid until the bytes change and,
-    /// unless `keepingEarlier`, until the next call; with it, the arguments of all commands since
-    /// the last call without it stay, so that a batch can be looked at before it is executed.
-    /// An inline command's quotes are undone in place.
+    /// Decodes the command at the start of `bytes`. Inline commands are unquoted in place.
+    ///
+    /// The arguments are valid until the bytes change or `next` is called without `keepingEarlier`.
+    /// With `keepingEarlier`, previously decoded commands stay valid, so the caller can parse a
+    /// batch ahead of executing it.
     package mutating func next(
         _ bytes: UnsafeMutableRawBufferPointer, keepingEarlier: Bool = false
     ) -> RESPCommandOutcome {
@@ -105,12 +111,12 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
         return arguments(base, bytes.count)
     }
 
-    /// An argument of a command that is still valid.
+    /// Returns the argument at `index`. The command must still be valid; see `next`.
     package subscript(_ command: RESPCommand, _ index: Int) -> UnsafeRawBufferPointer {
         arguments(of: command)[index]
     }
 
-    /// All arguments of a command that is still valid.
+    /// Returns all arguments of `command`, which must still be valid; see `next`.
     @inline(__always)
     package func arguments(of command: RESPCommand) -> RESPArguments {
         RESPArguments(
@@ -118,12 +124,14 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
             UnsafeBufferPointer(start: table + command.first, count: command.count))
     }
 
-    /// Forgets what was parsed, half a command and a refusal among it: its bytes come again.
+    /// Discards all parser state, including a partially parsed or partially skipped command. The
+    /// caller must supply that command's bytes again.
     package mutating func restart() {
         (first, used, missing, position, isPassing) = (0, 0, -1, 0, false)
     }
 
-    /// Gives back the memory of a command with very many arguments. For idle times.
+    /// Frees an argument table that has grown for a command with many arguments. Call when the
+    /// connection is idle.
     package mutating func shrink() {
         guard missing < 0, capacity > Self.initialCapacity else { return }
         (first, used, capacity) = (0, 0, Self.initialCapacity)
@@ -131,7 +139,7 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
         table = .allocate(capacity: capacity)
     }
 
-    /// Places in the argument table.
+    /// The number of entries allocated for the argument table.
     var tableCapacity: Int { capacity }
 }
 
@@ -184,8 +192,9 @@ extension RESPCommandDecoder {
             count > limits.bulk ? .argument(count) : .command(limit: limits.command))
     }
 
-    /// How many of these bytes belong to the refused command: consume them. It has gone by when
-    /// `isPassing` is false; before, there are too few bytes to tell.
+    /// Returns how many leading bytes belong to the oversized command; the caller consumes them.
+    /// The command has been fully skipped once `isSkipping` is false; until then, call again with
+    /// more input.
     package mutating func pass(
         over bytes: UnsafeMutableRawBufferPointer
     ) throws(RESPProtocolError) -> Int {
@@ -266,7 +275,8 @@ extension RESPCommandDecoder {
         capacity *= 2
     }
 
-    /// Drops the arguments of finished commands and keeps those of half a command.
+    /// Removes the arguments of finished commands from the table, keeping those of a partially
+    /// parsed command.
     private mutating func forgetEarlier() {
         if used > first { table.update(from: table + first, count: used - first) }
         used -= first

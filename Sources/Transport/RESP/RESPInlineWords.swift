@@ -1,12 +1,14 @@
 import GrepvineDistCore
 
-/// Splits an inline command as Redis does: words between spaces, "double quotes" with escapes and
-/// 'single quotes' with \' alone. Quotes are undone in place, which only ever shortens.
+/// Splits an inline command into arguments as Redis does. Arguments are separated by whitespace;
+/// "double quotes" allow backslash escapes, and 'single quotes' allow only \'. Unquoting happens in
+/// place, which is safe because it never lengthens the text.
 struct RESPInlineWords {
     enum Outcome {
         case word(offset: Int, count: Int)
         case end
-        /// A quote that does not end, or ends in the middle of a word.
+        /// A quote is not closed, or the closing quote is not followed by whitespace or the end of
+        /// the line.
         case unbalanced
     }
 
@@ -37,7 +39,8 @@ struct RESPInlineWords {
         return .word(offset: start, count: write - start)
     }
 
-    /// Copies up to the closing quote, which must end the word.
+    /// Copies a quoted string up to its closing quote. Returns false if that quote is missing or
+    /// does not end the argument.
     private mutating func quoted(until quote: UInt8) -> Bool {
         while read < end {
             let byte = bytes[read]
@@ -52,7 +55,7 @@ struct RESPInlineWords {
         return false
     }
 
-    /// What stands for the bytes behind a backslash.
+    /// Decodes the escape sequence after a backslash and writes the resulting byte.
     private mutating func escape(in quote: UInt8) {
         let byte = bytes[read]
         if quote == UInt8(ascii: "'") {

@@ -1,15 +1,16 @@
-/// A decimal length and the line end behind it.
+/// The result of parsing a RESP length prefix: a decimal number followed by CRLF.
 enum RESPLength {
     case incomplete
     case invalid
-    /// `next` is the offset behind CRLF; negative lengths are all -1.
+    /// A valid length; `next` is the offset just past the CRLF. Every negative length is reported
+    /// as -1.
     case length(Int, next: Int)
 
-    /// At most this many digits: enough for every limit that a command can have.
+    /// The maximum number of digits in a length, enough for every command size limit.
     private static let maximumDigits = 10
 
-    /// Reads from `start`, before `end`. Judges each byte as it comes, so that a line without an
-    /// end is refused after eleven bytes.
+    /// Parses a length from `bytes[start..<end]`. Each byte is checked as it arrives, so an
+    /// unterminated number is rejected after eleven digits.
     @inline(__always)
     static func parse(_ bytes: UnsafePointer<UInt8>, from start: Int, to end: Int) -> RESPLength {
         var index = start
@@ -30,7 +31,7 @@ enum RESPLength {
         return unusual(bytes, from: start, digitsEnd: index, to: end)
     }
 
-    /// Cut off, negative, or wrong.
+    /// Handles the uncommon cases: a truncated, negative or malformed length.
     @inline(never)
     private static func unusual(
         _ bytes: UnsafePointer<UInt8>, from start: Int, digitsEnd: Int, to end: Int

@@ -1,5 +1,6 @@
-/// Why bytes are no command, in Redis's words where it has some. After the answer, close: there is
-/// no telling where the next command starts.
+/// A RESP framing error in a client's command, described with Redis's error text where Redis has
+/// one. The server must close the connection after replying, because the start of the next command
+/// is unknown.
 package enum RESPProtocolError: Error, Hashable, Sendable {
     case invalidMultibulkLength
     case invalidBulkLength
@@ -10,7 +11,7 @@ package enum RESPProtocolError: Error, Hashable, Sendable {
 }
 
 extension RESPProtocolError: CustomStringConvertible {
-    /// What follows `-ERR ` in the answer.
+    /// The text that follows `-ERR ` in the reply.
     package var description: String {
         switch self {
         case .invalidMultibulkLength: "Protocol error: invalid multibulk length"

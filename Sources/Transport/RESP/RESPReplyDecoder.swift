@@ -1,21 +1,23 @@
+/// The result of trying to decode one RESP reply.
 package enum RESPReplyOutcome: Hashable, Sendable {
     case needMore
-    /// Consume `length` bytes.
+    /// A complete reply. The caller consumes `length` bytes.
     case reply(RESPValue, length: Int)
     case invalid(RESPReplyError)
 }
 
-/// Reads replies on the client's side. A reply is built only once all of it is there, so nothing
-/// is reserved for what a header merely claims. Attributes are passed over.
+/// Decodes RESP replies on the client side. A reply is built only after all of its bytes have
+/// arrived, so a declared length alone never causes an allocation. RESP3 attributes are skipped.
 package struct RESPReplyDecoder: Sendable {
-    /// Arrays within arrays.
+    /// The maximum nesting depth of arrays, maps and sets.
     package static let maximumDepth = 128
 
     private var scanner: RESPReplyScanner
 
     package init(limit: Int = 512 << 20) { scanner = RESPReplyScanner(limit: limit) }
 
-    /// The reply at the start of `bytes`. After `needMore` give the same bytes with more behind.
+    /// Decodes the reply at the start of `bytes`. After `needMore`, call again with the same bytes
+    /// plus the new input.
     package mutating func next(_ bytes: UnsafeRawBufferPointer) -> RESPReplyOutcome {
         switch scanner.scan(bytes) {
         case .needMore: return .needMore
@@ -31,7 +33,7 @@ package struct RESPReplyDecoder: Sendable {
     }
 }
 
-/// Builds the value of bytes that the scanner has passed.
+/// Builds a `RESPValue` from a complete reply that `RESPReplyScanner` has already validated.
 private struct Builder {
     let bytes: UnsafeRawBufferPointer
     var offset = 0
@@ -109,7 +111,7 @@ private struct Builder {
         return pairs
     }
 
-    /// What stands between the type and the end of the line.
+    /// Consumes one line and returns the bytes between its type byte and the CRLF.
     private mutating func takeLine() -> UnsafeRawBufferPointer {
         let start = offset + 1
         var end = start
@@ -122,7 +124,8 @@ private struct Builder {
         Int(String(decoding: line, as: UTF8.self)).unsafelyUnwrapped
     }
 
-    /// The bytes behind a length; nil for a negative one.
+    /// Consumes and returns the payload of a bulk string whose length is given by `line`. Returns
+    /// nil for a negative length.
     private mutating func bulk(_ line: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         let count = length(line)
         guard count >= 0 else { return nil }

@@ -1,4 +1,4 @@
-/// Why bytes are no reply.
+/// A malformed or oversized RESP reply.
 package enum RESPReplyError: Error, Hashable, Sendable {
     case unknownType(UInt8)
     case invalidLength
@@ -11,37 +11,38 @@ package enum RESPReplyError: Error, Hashable, Sendable {
 extension RESPReplyError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .unknownType(let byte): "reply of unknown type 0x\(String(byte, radix: 16))"
-        case .invalidLength: "reply with an invalid length"
-        case .lineTooLong: "reply line longer than \(RESPReplyScanner.maximumLine) bytes"
-        case .tooLong(let limit): "reply longer than \(limit) bytes"
-        case .tooDeep(let limit): "reply nested deeper than \(limit)"
-        case .invalidValue: "reply with an invalid value"
+        case .unknownType(let byte): "unknown reply type 0x\(String(byte, radix: 16))"
+        case .invalidLength: "invalid length in reply"
+        case .lineTooLong: "reply line exceeds the limit of \(RESPReplyScanner.maximumLine) bytes"
+        case .tooLong(let limit): "reply exceeds the limit of \(limit) bytes"
+        case .tooDeep(let limit): "reply exceeds the nesting limit of \(limit) levels"
+        case .invalidValue: "invalid value in reply"
         }
     }
 }
 
-/// Finds where a reply ends without building it, whatever is nested in it, and goes on where it
-/// stopped when more bytes have come. A few nanoseconds for a simple reply.
+/// Finds the end of a RESP reply, at any nesting depth, without decoding it. Scanning resumes where
+/// it stopped when more bytes arrive. A simple reply takes a few nanoseconds.
 package struct RESPReplyScanner: Sendable {
     package enum Outcome: Hashable, Sendable {
         case needMore
-        /// Bytes of the reply.
+        /// The reply is complete; the payload is its size in bytes.
         case complete(Int)
         case invalid(RESPReplyError)
     }
 
     static let maximumLine = 64 << 10
 
-    /// Bytes of one reply.
+    /// The maximum size of one reply, in bytes.
     package let limit: Int
-    /// Offset of the next value, and how many are still to come.
+    /// The offset of the next value to scan, and the number of values still expected in this reply.
     private var offset = 0
     private var missing = 1
 
     package init(limit: Int = 512 << 20) { self.limit = limit }
 
-    /// The reply at the start of `bytes`. After `needMore` give the same bytes with more behind.
+    /// Scans the reply at the start of `bytes`. After `needMore`, call again with the same bytes
+    /// plus the new input.
     package mutating func scan(_ bytes: UnsafeRawBufferPointer) -> Outcome {
         guard let start = bytes.baseAddress else { return .needMore }
         let base = start.assumingMemoryBound(to: UInt8.self)
@@ -53,14 +54,15 @@ package struct RESPReplyScanner: Sendable {
         return .complete(length)
     }
 
-    /// How long the reply at the start of `bytes` is; nil when it is not whole, or is no reply.
+    /// Returns the size of the reply at the start of `bytes`, or nil if the reply is incomplete or
+    /// invalid.
     package static func skipReply(_ bytes: UnsafeRawBufferPointer) -> Int? {
         var scanner = RESPReplyScanner()
         guard case .complete(let length) = scanner.scan(bytes) else { return nil }
         return length
     }
 
-    /// Passes one value, or only the header of one that holds others; nil to go on.
+    /// Skips one scalar value, or the header of an aggregate. Returns nil if scanning can continue.
     private mutating func step(_ base: UnsafePointer<UInt8>, _ end: Int) -> Outcome? {
         guard offset < end else { return .needMore }
         switch base[offset] {
@@ -69,7 +71,7 @@ package struct RESPReplyScanner: Sendable {
         case UInt8(ascii: "*"), UInt8(ascii: "~"), UInt8(ascii: ">"):
             return pass(base, end, isBulk: false, each: 1, itself: 1)
         case UInt8(ascii: "%"): return pass(base, end, isBulk: false, each: 2, itself: 1)
-        // An attribute comes before the reply that it is about.
+        // An attribute precedes the reply that it describes and does not count as a value.
         case UInt8(ascii: "|"): return pass(base, end, isBulk: false, each: 2, itself: 0)
         case UInt8(ascii: "+"), UInt8(ascii: "-"), UInt8(ascii: ":"), UInt8(ascii: "_"),
             UInt8(ascii: "#"), UInt8(ascii: ","), UInt8(ascii: "("):
@@ -87,7 +89,7 @@ package struct RESPReplyScanner: Sendable {
         case .length(let count, let start):
             let bytes = isBulk && count >= 0 ? count + 2 : 0
             let promised = missing - itself + max(count, 0) * each
-            // Each value that is still to come takes at least three bytes.
+            // Each pending value takes at least three bytes.
             guard start + bytes + promised * 3 <= limit else {
                 return .invalid(.tooLong(limit: limit))
             }

@@ -1,4 +1,4 @@
-/// One reply, whole and owned: what clients, tests and the command line look at.
+/// A decoded RESP2 or RESP3 reply that owns its data. Used by clients, tests and the command line.
 package indirect enum RESPValue: Hashable, Sendable {
     case simple(String)
     case error(String)
@@ -12,7 +12,7 @@ package indirect enum RESPValue: Hashable, Sendable {
     case boolean(Bool)
     case double(Double)
     case bigNumber(String)
-    /// Text with its three-letter format.
+    /// A RESP3 verbatim string: text with a three-letter format such as `txt`.
     case verbatim(format: String, text: [UInt8])
 
     package struct Pair: Hashable, Sendable {
@@ -27,7 +27,8 @@ package indirect enum RESPValue: Hashable, Sendable {
 }
 
 extension RESPValue {
-    /// The text of a string of any kind; nil for anything else.
+    /// The text of a simple, bulk or verbatim string, an error or a big number; nil for other
+    /// types.
     package var text: String? {
         switch self {
         case .simple(let text), .error(let text), .bigNumber(let text): text

@@ -1,21 +1,23 @@
 import GrepvineDistCore
 
-/// Which dialect a connection speaks; `HELLO` changes it.
+/// The RESP protocol version of a connection, negotiated with `HELLO`.
 package enum RESPVersion: UInt8, Hashable, Sendable {
     case two = 2
     case three = 3
 }
 
-/// Replies, straight into the output buffer. What RESP2 lacks is written as Redis writes it there.
+/// Serialises RESP replies directly into an output buffer. On RESP2 connections, RESP3 types are
+/// downgraded as Redis does.
 extension IOBuffer {
     package mutating func appendOK() { append("+OK\r\n") }
 
     package mutating func appendPong() { append("+PONG\r\n") }
 
-    /// `text` on one line; line ends in it become spaces.
+    /// Appends a simple string, replacing CR and LF with spaces.
     package mutating func appendSimpleString(_ text: String) { line(UInt8(ascii: "+"), text) }
 
-    /// `text` starts with its code, such as `ERR`; line ends in it become spaces.
+    /// Appends an error reply, replacing CR and LF with spaces. `text` must start with an error
+    /// code such as `ERR`.
     package mutating func appendError(_ text: String) { line(UInt8(ascii: "-"), text) }
 
     package mutating func appendInteger(_ number: Int64) { header(UInt8(ascii: ":"), number) }
@@ -48,17 +50,17 @@ extension IOBuffer {
         append(version == .two ? "$-1\r\n" : "_\r\n")
     }
 
-    /// No array where one was asked for.
+    /// Appends the null reply of a command that normally returns an array.
     package mutating func appendNullArray(_ version: RESPVersion) {
         append(version == .two ? "*-1\r\n" : "_\r\n")
     }
 
-    /// Write `count` replies next.
+    /// Appends an array header. The caller must append `count` elements next.
     package mutating func appendArrayHeader(_ count: Int) {
         header(UInt8(ascii: "*"), Int64(count))
     }
 
-    /// Write `count` keys, each followed by its value, next.
+    /// Appends a map header. The caller must append `count` key-value pairs next.
     package mutating func appendMapHeader(_ count: Int, _ version: RESPVersion) {
         if version == .two { return appendArrayHeader(count * 2) }
         header(UInt8(ascii: "%"), Int64(count))
@@ -68,7 +70,7 @@ extension IOBuffer {
         header(version == .two ? UInt8(ascii: "*") : UInt8(ascii: "~"), Int64(count))
     }
 
-    /// A message that answers nothing; RESP2 has only arrays for it.
+    /// Appends the header of an out-of-band push message, which is an ordinary array in RESP2.
     package mutating func appendPushHeader(_ count: Int, _ version: RESPVersion) {
         header(version == .two ? UInt8(ascii: "*") : UInt8(ascii: ">"), Int64(count))
     }
@@ -88,7 +90,8 @@ extension IOBuffer {
         }
     }
 
-    /// Text for people, such as `INFO`, so that a terminal shows it as it is.
+    /// Appends human-readable text, such as `INFO` output, as a verbatim string that clients
+    /// display without escaping. RESP2 uses a bulk string.
     package mutating func appendVerbatim(_ text: String, _ version: RESPVersion) {
         if version == .two { return appendBulk(text) }
         header(UInt8(ascii: "="), Int64(text.utf8.count + 4))
@@ -97,7 +100,7 @@ extension IOBuffer {
         append("\r\n")
     }
 
-    /// A client's command: an array of bulk strings.
+    /// Appends a command as a client sends it: an array of bulk strings.
     package mutating func appendCommand(_ arguments: [[UInt8]]) {
         appendArrayHeader(arguments.count)
         for argument in arguments { appendBulk(argument) }

@@ -1,10 +1,10 @@
 import CZlib
 
-/// Makes large bodies smaller. One stream is kept and reset: setting one up costs many times
-/// more than compressing a kilobyte. The output is the inflated size (u32, little-endian) and
-/// then zlib data.
+/// Compresses large frame bodies with zlib. The output is the uncompressed size (u32,
+/// little-endian) followed by the zlib data. One zlib stream is reset and reused, because creating
+/// a stream costs many times more than compressing a kilobyte.
 package final class BodyCompressor {
-    /// Smaller bodies are not worth the time.
+    /// The minimum body size worth compressing, in bytes.
     package static let threshold = 1024
     static let prefix = 4
 
@@ -22,13 +22,14 @@ package final class BodyCompressor {
         stream.deallocate()
     }
 
-    /// The compressed body, or nil when it is below the threshold or would not shrink. Valid until
-    /// the next call, while this compressor lives.
+    /// Returns the compressed body, or nil if the body is below the threshold or would not shrink.
+    /// The result is valid until the next call or until the compressor is deallocated.
     package func compress(_ body: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         guard body.count >= Self.threshold, body.count <= Int(UInt32.max) else { return nil }
         deflateReset(stream)
         output.removeAll()
-        // Room for one byte less than the body: what does not fit did not help.
+        // Limit the output to one byte less than the input, so that deflate fails unless it saves
+        // space.
         let room = output.prepare(body.count - 1)
         room.storeBytes(of: UInt32(body.count).littleEndian, as: UInt32.self)
         stream.pointee.next_in = UnsafeMutablePointer(
@@ -42,14 +43,14 @@ package final class BodyCompressor {
         return UnsafeRawBufferPointer(output.readable)
     }
 
-    /// Gives back the scratch memory after an unusually large body.
+    /// Frees the scratch buffer if an unusually large body has grown it beyond `retained` bytes.
     package func shrink(keeping kept: Int = 1 << 20) {
         output.removeAll()
         output.shrink(keeping: kept)
     }
 }
 
-/// Why a compressed body was refused.
+/// An error in decompressing a frame body.
 package enum BodyError: Error, Hashable, Sendable {
     case truncated
     case tooLarge(declared: Int, limit: Int)
@@ -59,18 +60,18 @@ package enum BodyError: Error, Hashable, Sendable {
 extension BodyError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .truncated: "compressed body without a size"
+        case .truncated: "compressed body is too short for its size prefix"
         case .tooLarge(let declared, let limit):
-            "compressed body inflates to \(declared) bytes, the limit is \(limit)"
+            "decompressed body would be \(declared) bytes, the limit is \(limit)"
         case .corrupt: "compressed body is corrupt"
         }
     }
 }
 
-/// Undoes `BodyCompressor`. Total: the declared size is checked before it is reserved, against
-/// the limit and against what this much input can possibly hold.
+/// Decompresses the output of `BodyCompressor`. Safe on untrusted input: before allocating, it
+/// checks the declared size against the limit and against the most that the input could expand to.
 package final class BodyDecompressor {
-    /// Deflate cannot expand by more than this.
+    /// The maximum compression ratio of the deflate format.
     private static let maximumRatio = 1032
 
     private let stream: UnsafeMutablePointer<z_stream>
@@ -87,10 +88,11 @@ package final class BodyDecompressor {
         stream.deallocate()
     }
 
-    /// How much memory it holds on to.
+    /// The size of the scratch buffer, in bytes.
     package var capacity: Int { output.capacity }
 
-    /// The body as it was, valid until the next call, while this decompressor lives.
+    /// Returns the decompressed body, which is valid until the next call or until the decompressor
+    /// is deallocated.
     package func decompress(
         _ body: UnsafeRawBufferPointer, limit: Int = FrameHeader.defaultLimit
     ) throws(BodyError) -> UnsafeRawBufferPointer {
@@ -119,7 +121,7 @@ package final class BodyDecompressor {
         else { throw .corrupt }
     }
 
-    /// Gives back the scratch memory after an unusually large body.
+    /// Frees the scratch buffer if an unusually large body has grown it beyond `retained` bytes.
     package func shrink(keeping kept: Int = 1 << 20) {
         output.removeAll()
         output.shrink(keeping: kept)

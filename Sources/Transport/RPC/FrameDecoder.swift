@@ -1,6 +1,6 @@
 import CLinux
 
-/// Why bytes are not a frame. The connection that sent them cannot be trusted any more.
+/// A malformed RPC frame. Nothing received after it on the same connection can be trusted.
 package enum FrameError: Error, Hashable, Sendable {
     case tooShort(declared: Int)
     case tooLong(declared: Int, limit: Int)
@@ -13,37 +13,39 @@ extension FrameError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .tooShort(let declared):
-            "frame of \(declared) bytes, the header alone has \(FrameHeader.size)"
+            "frame is \(declared) bytes, shorter than the \(FrameHeader.size)-byte header"
         case .tooLong(let declared, let limit):
-            "frame of \(declared) bytes, the limit is \(limit)"
+            "frame is \(declared) bytes, the limit is \(limit)"
         case .unsupportedVersion(let version):
-            "frame version \(version), this node speaks \(FrameHeader.currentVersion)"
-        case .reservedBits: "frame with unknown flags"
-        case .badChecksum: "frame with a wrong checksum"
+            "unsupported frame version \(version), expected \(FrameHeader.currentVersion)"
+        case .reservedBits: "frame has unknown flags or reserved bits set"
+        case .badChecksum: "frame checksum mismatch"
         }
     }
 }
 
+/// The result of trying to decode one RPC frame.
 package enum FrameOutcome {
-    /// Wait until there are this many bytes in all.
+    /// The frame is incomplete; retry when the input has this many bytes in total.
     case needMore(Int)
-    /// The body points into the bytes that were given; consume `length` when done with it.
+    /// A valid frame. `body` points into the input; the caller consumes `length` bytes after
+    /// handling it.
     case frame(FrameHeader, body: UnsafeRawBufferPointer, length: Int)
     case invalid(FrameError)
 }
 
-/// Cuts a stream into frames. Holds nothing and reserves nothing: a length is judged before
-/// anyone waits for it.
+/// Splits a byte stream into RPC frames and verifies their checksums. The decoder is stateless and
+/// does not allocate. It checks a frame's declared length before the caller buffers the frame.
 package struct FrameDecoder: Sendable {
-    /// The largest whole frame, in bytes.
+    /// The maximum frame size in bytes, including the header.
     package let limit: Int
 
     package init(limit: Int = FrameHeader.defaultLimit) {
-        precondition(limit >= FrameHeader.size && limit <= Int(UInt32.max), "frame limit \(limit)")
+        precondition(limit >= FrameHeader.size && limit <= Int(UInt32.max), "frame limit \(limit) is out of range")
         self.limit = limit
     }
 
-    /// The frame at the start of `bytes`.
+    /// Decodes the frame at the start of `bytes`.
     package func decode(_ bytes: UnsafeRawBufferPointer) -> FrameOutcome {
         guard bytes.count >= 4, let base = bytes.baseAddress else {
             return .needMore(FrameHeader.size)
@@ -76,7 +78,7 @@ package struct FrameDecoder: Sendable {
                 fromByteOffset: FrameHeader.checksumOffset, as: UInt32.self))
     }
 
-    /// CRC32C of a frame, taking its checksum field for zero.
+    /// Returns the CRC32C of a frame, computed as if its checksum field were zero.
     static func checksum(_ base: UnsafeRawPointer, length: Int) -> UInt32 {
         let offset = FrameHeader.checksumOffset
         var zero: UInt32 = 0

@@ -1,5 +1,6 @@
 extension IOBuffer {
-    /// Starts a frame: append the body next, then `endFrame` with what this returned.
+    /// Reserves space for a frame header and returns its offset. Append the body, then pass the
+    /// offset to `endFrame`.
     package mutating func beginFrame() -> Int {
         let mark = count
         _ = prepare(FrameHeader.size)
@@ -7,10 +8,10 @@ extension IOBuffer {
         return mark
     }
 
-    /// Writes the header of the frame that began at `mark`, now that its body is known.
+    /// Completes the frame that begins at `start` by writing its header, length and checksum.
     package mutating func endFrame(_ mark: Int, _ header: FrameHeader) {
         let length = count - mark
-        precondition(length >= FrameHeader.size, "frame of \(length) bytes ends before it began")
+        precondition(length >= FrameHeader.size, "frame of \(length) bytes is shorter than its header")
         let base = readable.baseAddress.unsafelyUnwrapped + mark
         header.write(to: base, length: length)
         let crc = FrameDecoder.checksum(base, length: length)
@@ -18,7 +19,7 @@ extension IOBuffer {
             of: crc.littleEndian, toByteOffset: FrameHeader.checksumOffset, as: UInt32.self)
     }
 
-    /// One frame with `body` as it is.
+    /// Appends a frame with an uncompressed body.
     package mutating func appendFrame(_ header: FrameHeader, body: UnsafeRawBufferPointer) {
         reserve(FrameHeader.size + body.count)
         let mark = beginFrame()
@@ -30,7 +31,7 @@ extension IOBuffer {
         body.withUnsafeBytes { appendFrame(header, body: $0) }
     }
 
-    /// One frame whose body lies in two places, joined without a copy in between.
+    /// Appends a frame whose body is `first` followed by `second`, without an intermediate copy.
     package mutating func appendFrame(
         _ header: FrameHeader, body first: UnsafeRawBufferPointer,
         _ second: UnsafeRawBufferPointer
@@ -42,7 +43,7 @@ extension IOBuffer {
         endFrame(mark, header)
     }
 
-    /// One frame with `body` compressed when that makes it smaller.
+    /// Appends a frame, compressing the body if that makes it smaller.
     package mutating func appendFrame(
         _ header: FrameHeader, body: UnsafeRawBufferPointer, compressor: BodyCompressor
     ) {
@@ -55,7 +56,7 @@ extension IOBuffer {
     }
 }
 
-/// Whole frames as arrays, for code that is not on the hot path.
+/// Encodes a frame as a byte array, for code that is not on the hot path.
 package enum FrameEncoder {
     package static func encode(_ header: FrameHeader, body: [UInt8]) -> [UInt8] {
         var buffer = IOBuffer(capacity: FrameHeader.size + body.count)

@@ -1,16 +1,16 @@
-/// What is known about a body before it is looked at.
+/// Flags in a frame header that describe how the body is encoded.
 package struct FrameFlags: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The body is zlib data behind its inflated size (see `BodyCompressor`).
+    /// The body is compressed: its uncompressed size followed by zlib data (see `BodyCompressor`).
     package static let compressed = FrameFlags(rawValue: 1)
 
     static let known: FrameFlags = [.compressed]
 }
 
-/// Which distributed trace a frame belongs to (W3C trace context); all zero for none.
+/// The W3C trace context (trace ID and span ID) of a frame. All zero if the frame is not traced.
 package struct TraceContext: Hashable, Sendable {
     package var traceHigh: UInt64
     package var traceLow: UInt64
@@ -25,30 +25,33 @@ package struct TraceContext: Hashable, Sendable {
     package static let none = TraceContext(traceHigh: 0, traceLow: 0, span: 0)
 }
 
-/// The fixed part of a frame: 64 bytes, little-endian.
+/// The 64-byte header of an RPC frame. All fields are little-endian.
 ///
 ///     0 length u32 · 4 kind u8 · 5 flags u8 · 6 version u8 · 7 zero
 ///     8 request u64 · 16 epoch u64 · 24 clock u64 · 32 deadline u32 · 36 crc32c u32
 ///     40 trace 16 bytes · 56 span 8 bytes · 64 body
 ///
-/// `length` is that of the whole frame; the checksum covers header and body with itself as zero.
+/// `length` includes the header. The checksum covers the header and the body, with the checksum
+/// field taken as zero.
 package struct FrameHeader: Hashable, Sendable {
     package static let size = 64
     package static let currentVersion: UInt8 = 1
-    /// 16 MiB: what a frame may be unless the decoder is told otherwise.
+    /// The decoder's default maximum frame size: 16 MiB.
     package static let defaultLimit = 16 << 20
-    /// What nodes take: a value of the largest size with room for its key and fields.
+    /// The largest frame that a node accepts, in bytes: a maximum-size value plus its key and
+    /// metadata.
     package static let longestFrame = 17 << 20
 
     package var kind: UInt8
     package var flags: FrameFlags
     package var version: UInt8
     package var requestID: UInt64
-    /// The sender's topology epoch (P4).
+    /// The sender's topology epoch, which reveals an outdated topology on either side (P4).
     package var epoch: UInt64
     /// The sender's hybrid logical clock (V1).
     package var clock: UInt64
-    /// Milliseconds that the sender will still wait; 0 for no deadline.
+    /// The time for which the sender will still wait for a reply, in milliseconds; 0 means no
+    /// deadline.
     package var deadline: UInt32
     package var trace: TraceContext
 
@@ -69,10 +72,10 @@ package struct FrameHeader: Hashable, Sendable {
 }
 
 extension FrameHeader {
-    /// Offset of the checksum.
+    /// The byte offset of the checksum field in the header.
     static let checksumOffset = 36
 
-    /// Reads the fields of `size` bytes; does not judge them.
+    /// Reads a header from the `size` bytes at `bytes`, without validating it.
     init(reading bytes: UnsafeRawPointer) {
         func word(_ offset: Int) -> UInt64 {
             UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
@@ -88,7 +91,7 @@ extension FrameHeader {
         trace = TraceContext(traceHigh: word(40), traceLow: word(48), span: word(56))
     }
 
-    /// Writes `size` bytes with a zero checksum.
+    /// Writes the header to the `size` bytes at `bytes`, leaving the checksum field zero.
     func write(to bytes: UnsafeMutableRawPointer, length: Int) {
         func put(_ number: UInt64, _ offset: Int) {
             bytes.storeBytes(of: number.littleEndian, toByteOffset: offset, as: UInt64.self)

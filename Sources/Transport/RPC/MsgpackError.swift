@@ -1,23 +1,25 @@
-/// Why bytes are not the msgpack that the reader asked for.
+/// An error in decoding msgpack: the input is malformed or does not match what the caller expected.
 package enum MsgpackError: Error, Hashable, Sendable {
-    /// A value is cut off, or declares more than the rest of the input can hold.
+    /// A value is truncated, or declares a size larger than the remaining input.
     case truncated
-    /// Arrays and maps are nested deeper than `MsgpackScan.maximumDepth`.
+    /// Arrays and maps are nested deeper than `MsgpackValidator.maxDepth`.
     case tooDeep
-    /// There are more values in all than the limit given.
+    /// The input contains more than `limit` values in total.
     case tooManyValues(limit: Int)
-    /// An extension type, or the byte that msgpack never uses.
+    /// The type byte denotes an extension type or is the reserved byte 0xc1.
     case unsupported(UInt8)
-    /// The next value is of another kind, or a number that does not fit.
+    /// The next value has a different type, or is a number out of range for the requested type.
     case mismatch(expected: MsgpackKind)
-    /// Nothing is left where a value was asked for.
+    /// The input ended where a value was expected.
     case end
-    /// Something is left where nothing was expected.
+    /// Input remains after the last expected value.
     case trailing
-    /// A value of the right kind that means nothing here; says what it should have been.
+    /// A value has the right type but is not valid for its field. The payload describes what was
+    /// expected.
     case invalid(String)
 }
 
+/// The msgpack value types, as named in error messages.
 package enum MsgpackKind: String, Hashable, Sendable {
     case null = "nil"
     case bool
@@ -33,13 +35,13 @@ package enum MsgpackKind: String, Hashable, Sendable {
 extension MsgpackError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .truncated: "msgpack is cut off"
-        case .tooDeep: "msgpack is nested deeper than \(MsgpackScan.maximumDepth)"
-        case .tooManyValues(let limit): "msgpack has more than \(limit) values"
+        case .truncated: "msgpack is truncated"
+        case .tooDeep: "msgpack exceeds the nesting limit of \(MsgpackScan.maximumDepth) levels"
+        case .tooManyValues(let limit): "msgpack exceeds the limit of \(limit) values"
         case .unsupported(let byte): "msgpack type 0x\(String(byte, radix: 16)) is not supported"
         case .mismatch(let kind): "msgpack: expected \(kind.rawValue)"
         case .end: "msgpack ends where a value was expected"
-        case .trailing: "msgpack goes on where it should end"
+        case .trailing: "msgpack has unexpected trailing data"
         case .invalid(let what): "msgpack: expected \(what)"
         }
     }

@@ -1,14 +1,14 @@
 import CMsgpack
 
-/// Reads what `MsgpackWriter` packs, in the same order: each call takes the next value, and after
-/// an array or a map header the next values are its elements. Total: `MsgpackScan` judges the
+/// A sequential msgpack decoder. Each call consumes the next value; after an array or map header,
+/// the next values are its elements. Safe on untrusted input, because `MsgpackValidator` checks the
 /// bytes before msgpack-c unpacks them.
 package struct MsgpackReader: ~Copyable {
     private let bytes: UnsafeRawBufferPointer
     private let ownsBytes: Bool
     private let unpacker: OpaquePointer
     private var offset = 0
-    /// Where reading goes on in each array or map that is open, innermost last.
+    /// The read position in each array or map being read, innermost last.
     private var open: [Level] = []
 
     private struct Level {
@@ -16,7 +16,8 @@ package struct MsgpackReader: ~Copyable {
         var remaining: Int
     }
 
-    /// Reads `bytes` in place: they must stay as they are for as long as the reader lives.
+    /// Creates a reader over `bytes` without copying them. The bytes must stay valid and unchanged
+    /// for the reader's lifetime.
     package init(
         borrowing bytes: UnsafeRawBufferPointer, limit: Int = MsgpackScan.defaultLimit
     ) throws(MsgpackError) {
@@ -24,7 +25,7 @@ package struct MsgpackReader: ~Copyable {
         self.init(checked: bytes, ownsBytes: false)
     }
 
-    /// Reads a copy of `bytes`.
+    /// Creates a reader over a copy of `bytes`.
     package init(_ bytes: [UInt8], limit: Int = MsgpackScan.defaultLimit) throws(MsgpackError) {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count, alignment: 1)
         copy.copyBytes(from: bytes)
@@ -49,15 +50,15 @@ package struct MsgpackReader: ~Copyable {
         if ownsBytes { bytes.deallocate() }
     }
 
-    /// Every value was read.
+    /// Whether every value has been read.
     package var isAtEnd: Bool { offset == bytes.count && open.allSatisfy { $0.remaining == 0 } }
 
-    /// Throws `trailing` unless every value was read.
+    /// Throws `trailingData` unless every value has been read.
     package func finish() throws(MsgpackError) {
         guard isAtEnd else { throw .trailing }
     }
 
-    /// What the next value is; nil for kinds that nothing here reads.
+    /// The type of a value, as returned by `nextKind`. Strings and binary values are both `bytes`.
     package enum Kind { case null, bool, integer, double, bytes, array, map }
 
     package mutating func nextKind() throws(MsgpackError) -> Kind? {
@@ -78,7 +79,7 @@ package struct MsgpackReader: ~Copyable {
         advance()
     }
 
-    /// Whether the next value is nil; takes it when it is.
+    /// Consumes the next value if it is nil, and returns whether it was.
     package mutating func readNilIfPresent() throws(MsgpackError) -> Bool {
         guard try peek().type == MSGPACK_OBJECT_NIL else { return false }
         advance()
@@ -115,7 +116,7 @@ package struct MsgpackReader: ~Copyable {
         return object.via.u64
     }
 
-    /// A floating point number, or an integer as one.
+    /// Reads a floating-point number, or an integer converted to `Double`.
     package mutating func readDouble() throws(MsgpackError) -> Double {
         let object = try peek()
         let value: Double
@@ -129,7 +130,7 @@ package struct MsgpackReader: ~Copyable {
         return value
     }
 
-    /// A string; bytes that are no UTF-8 become U+FFFD.
+    /// Reads a string, replacing invalid UTF-8 with U+FFFD.
     package mutating func readString() throws(MsgpackError) -> String {
         let object = try peek()
         guard object.type == MSGPACK_OBJECT_STR else { throw .mismatch(expected: .string) }
@@ -138,10 +139,10 @@ package struct MsgpackReader: ~Copyable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// A binary (or a string, as its bytes), copied.
+    /// Reads a binary or string value and returns a copy of its bytes.
     package mutating func readBytes() throws(MsgpackError) -> [UInt8] { Array(try readSlice()) }
 
-    /// A binary (or a string, as its bytes) where it lies in the input.
+    /// Reads a binary or string value and returns a pointer to its bytes in the input.
     package mutating func readSlice() throws(MsgpackError) -> UnsafeRawBufferPointer {
         let object = try peek()
         let slice: UnsafeRawBufferPointer
@@ -154,7 +155,8 @@ package struct MsgpackReader: ~Copyable {
         return slice
     }
 
-    /// How many values come next. All of them are present and within the scan's limit.
+    /// Reads an array header and returns the element count. Validation guarantees that all elements
+    /// are present and within the value limit.
     package mutating func readArrayCount() throws(MsgpackError) -> Int {
         let object = try peek()
         guard object.type == MSGPACK_OBJECT_ARRAY else { throw .mismatch(expected: .array) }
@@ -163,7 +165,7 @@ package struct MsgpackReader: ~Copyable {
         return count
     }
 
-    /// How many keys with values come next.
+    /// Reads a map header and returns the number of key-value pairs.
     package mutating func readMapCount() throws(MsgpackError) -> Int {
         let object = try peek()
         guard object.type == MSGPACK_OBJECT_MAP else { throw .mismatch(expected: .map) }
@@ -172,7 +174,7 @@ package struct MsgpackReader: ~Copyable {
         return count
     }
 
-    /// Passes over the next value, whatever it is, with all that is in it.
+    /// Skips the next value, including any nested values.
     package mutating func skip() throws(MsgpackError) {
         _ = try peek()
         advance()
@@ -186,7 +188,7 @@ extension MsgpackReader {
         UnsafeRawBufferPointer(start: start, count: Int(count))
     }
 
-    /// The next value. At the top level that unpacks it, once.
+    /// Returns the next value without consuming it. A top-level value is unpacked on first access.
     private mutating func peek() throws(MsgpackError) -> msgpack_object {
         while let level = open.last {
             if level.remaining > 0 { return level.next.pointee }
@@ -213,5 +215,5 @@ extension MsgpackReader {
     }
 }
 
-// One owner at a time: the unpacked tree is reachable through this value only.
+// Sendable: the unpacked object tree is reachable only through this noncopyable value.
 extension MsgpackReader: @unchecked Sendable {}

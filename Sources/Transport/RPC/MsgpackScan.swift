@@ -1,12 +1,15 @@
-/// Walks the structure of msgpack without building anything, before msgpack-c may see it: that
-/// library reserves what a header claims, so 200 hostile bytes could make it reserve gigabytes.
+/// Validates the structure of msgpack input without allocating, before msgpack-c parses it.
+/// msgpack-c allocates whatever size a header declares, so 200 malicious bytes could make it
+/// allocate gigabytes.
 package enum MsgpackScan {
-    /// msgpack-c's own parsing stack has 32 places, one of which the value itself needs.
+    /// The maximum nesting depth. The parser stack of msgpack-c has 32 entries, and the value
+    /// itself needs one.
     package static let maximumDepth = 31
-    /// Each value takes 24 bytes once unpacked.
+    /// The default limit on the number of values in the input. Each value takes 24 bytes once
+    /// unpacked.
     package static let defaultLimit = 1 << 20
 
-    /// Throws unless `bytes` is a sequence of whole values within the limits.
+    /// Throws unless `bytes` is a sequence of complete values within the depth and count limits.
     package static func check(
         _ bytes: UnsafeRawBufferPointer, limit: Int = defaultLimit
     ) throws(MsgpackError) {
@@ -15,10 +18,11 @@ package enum MsgpackScan {
     }
 }
 
+/// The position and remaining value budget of one validation pass.
 private struct Walk {
     let bytes: UnsafeRawBufferPointer
     var offset = 0
-    /// Values that may still come.
+    /// The number of values still allowed.
     var budget: Int
     let limit: Int
 
@@ -28,7 +32,8 @@ private struct Walk {
         self.limit = limit
     }
 
-    /// Recurses only below arrays and maps, so never deeper than the depth it checks.
+    /// Validates and skips one value. Only arrays and maps recurse, so the depth limit also bounds
+    /// the call stack.
     mutating func value(depth: Int) throws(MsgpackError) {
         guard budget > 0 else { throw .tooManyValues(limit: limit) }
         budget -= 1
@@ -66,7 +71,7 @@ private struct Walk {
         offset += count
     }
 
-    /// A big-endian number of `size` bytes.
+    /// Reads a big-endian unsigned integer of `size` bytes.
     private mutating func number(_ size: Int) throws(MsgpackError) -> Int {
         guard size <= bytes.count - offset else { throw .truncated }
         var number = 0

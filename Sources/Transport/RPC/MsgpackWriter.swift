@@ -1,7 +1,7 @@
 import CMsgpack
 
-/// Packs values one after another with msgpack-c. Keep one and `clear` it between messages: its
-/// memory is reused.
+/// A sequential msgpack encoder built on msgpack-c. Reuse one writer and `clear` it between
+/// messages to avoid allocations.
 package struct MsgpackWriter: ~Copyable {
     private let packer: OpaquePointer
 
@@ -16,10 +16,10 @@ package struct MsgpackWriter: ~Copyable {
 
     package var count: Int { grepvine_packer_count(packer) }
 
-    /// A copy of what was packed.
+    /// A copy of the encoded bytes.
     package var bytes: [UInt8] { withBytes { Array($0) } }
 
-    /// What was packed; the pointer must not leave `body`.
+    /// Calls `body` with the encoded bytes. The pointer must not escape `body`.
     package func withBytes<Result: ~Copyable, Failure: Error>(
         _ body: (UnsafeRawBufferPointer) throws(Failure) -> Result
     ) throws(Failure) -> Result {
@@ -43,7 +43,7 @@ package struct MsgpackWriter: ~Copyable {
         value.withUTF8 { check(grepvine_pack_string(packer, $0.baseAddress, $0.count)) }
     }
 
-    /// Bytes that others take for text.
+    /// Writes raw bytes as a msgpack string rather than as a binary value.
     package mutating func write(text value: [UInt8]) {
         value.withUnsafeBytes { check(grepvine_pack_string(packer, $0.baseAddress, $0.count)) }
     }
@@ -60,14 +60,14 @@ package struct MsgpackWriter: ~Copyable {
         value.withUnsafeBytes { write(binary: $0) }
     }
 
-    /// Write `count` values next.
+    /// Writes an array header. The caller must write `count` elements next.
     package mutating func writeArray(count: Int) { check(grepvine_pack_array(packer, count)) }
 
-    /// Write `count` keys, each followed by its value, next.
+    /// Writes a map header. The caller must write `count` key-value pairs next.
     package mutating func writeMap(count: Int) { check(grepvine_pack_map(packer, count)) }
 
-    private func check(_ code: Int32) { precondition(code == 0, "out of memory while packing") }
+    private func check(_ code: Int32) { precondition(code == 0, "out of memory while encoding msgpack") }
 }
 
-// One owner at a time: the packer is reachable through this value only, which cannot be copied.
+// Sendable: the packer is reachable only through this noncopyable value, so it has a single owner.
 extension MsgpackWriter: @unchecked Sendable {}

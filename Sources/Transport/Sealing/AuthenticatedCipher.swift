@@ -1,6 +1,7 @@
 import COpenSSL
 
-/// AES-256-GCM under one key. The key schedule is made once; a message costs no allocation.
+/// AES-256-GCM encryption with a fixed key. The key schedule is computed once, and encrypting or
+/// decrypting a message does not allocate.
 package final class AuthenticatedCipher {
     package static let nonceSize = 12
     package static let tagSize = 16
@@ -21,9 +22,9 @@ package final class AuthenticatedCipher {
         grepvine_gcm_free(opening)
     }
 
-    /// A message lies in one block: `clear` bytes that are authenticated only and end with the
-    /// nonce, then the body, then room for the tag. Encrypts in place. A nonce must never come
-    /// twice under one key.
+    /// Encrypts `message` in place. The layout is `associatedLength` bytes of associated data
+    /// (authenticated but not encrypted) that end with the nonce, then the plaintext, then space
+    /// for the tag. A nonce must never be reused with the same key.
     package func seal(_ message: inout [UInt8], clear: Int) {
         let code = message.withUnsafeMutableBufferPointer { bytes in
             guard let base = bytes.baseAddress, Self.isWhole(bytes.count, clear) else {
@@ -34,10 +35,12 @@ package final class AuthenticatedCipher {
                 sealing, base + clear - Self.nonceSize, base, Int32(clear), base + clear,
                 Int32(end - clear), base + end)
         }
-        precondition(code == 1, "cannot seal \(message.count) bytes, \(clear) of them in clear")
+        precondition(code == 1, "cannot encrypt a message of \(message.count) bytes with \(clear) bytes of"
+            + " associated data")
     }
 
-    /// Decrypts in place. False, with the body in ruins, unless every byte is as it was sealed.
+    /// Decrypts `message` in place. Returns false if authentication fails, in which case the body's
+    /// contents are undefined.
     package func open(_ message: inout [UInt8], clear: Int) -> Bool {
         message.withUnsafeMutableBufferPointer { bytes in
             guard let base = bytes.baseAddress, Self.isWhole(bytes.count, clear) else {

@@ -1,9 +1,10 @@
 package import GrepvineDistCore
 
-/// A change with the key that it adds: what an operator's tool seals into a letter.
+/// A keyring change together with the secret key that it adds, if any. The command line encrypts it
+/// into a `KeyringEnvelope`.
 package struct KeyringOrder: Hashable, Sendable {
     package var change: KeyringChange
-    /// The key itself when the change adds one.
+    /// The secret key to add; nil for other changes.
     package var added: SecretKey?
 
     package init(_ change: KeyringChange, adding key: SecretKey? = nil) {
@@ -50,13 +51,13 @@ package struct KeyringOrder: Hashable, Sendable {
     }
 }
 
-/// A ring with its keys: what nodes send one another, and what they keep on disk.
+/// A keyring together with its secret keys, as exchanged between nodes and persisted on disk.
 package struct KeyringContent: Hashable, Sendable {
     package let ring: Keyring
-    /// In the order of the ring.
+    /// The secret keys, in the order of `ring.keys`.
     package let keys: [SecretKey]
 
-    /// Nil unless these are exactly the ring's keys.
+    /// Returns nil unless the IDs of `keys` equal `ring.keys`, in order.
     package init?(_ ring: Keyring, _ keys: [SecretKey]) {
         guard ring.keys == keys.map(\.id) else { return nil }
         self.ring = ring

@@ -1,29 +1,30 @@
 import COpenSSL
 package import GrepvineDistCore
 
-/// What travels about keyrings over connections that are in clear: sealed under a key that both
-/// ends hold already, so that no key ever crosses the wire as it is.
+/// An encrypted container for sending keyrings and keyring changes over unencrypted connections. It
+/// is encrypted with a key that both ends already hold, so no key crosses the network in plaintext.
 ///
-/// Four bytes of the sealing key's name, twelve of nonce, the sealed content, sixteen of tag. The
-/// purpose and the cluster's name are authenticated with it, so no letter can be taken for another
-/// one or played to another cluster.
+/// The layout is the 4-byte key ID, a 12-byte nonce, the ciphertext and a 16-byte tag. The purpose
+/// and the cluster name are authenticated as associated data, so an envelope cannot be reused for
+/// another purpose or replayed to another cluster.
 package enum KeyringLetter {
+    /// The type of an envelope's content.
     package enum Purpose: UInt8, Sendable {
-        /// From an operator's tool: one change.
+        /// One keyring change, sent by an operator's command line.
         case change = 1
-        /// From node to node: a whole ring with its keys.
+        /// An entire keyring with its secret keys, sent from node to node.
         case ring = 2
     }
 
     private static let head = 4 + AuthenticatedCipher.nonceSize
-    /// More than any letter needs.
+    /// An upper bound on the size of an envelope, in bytes.
     package static let longest = 512
 
     package static func seal(
         _ content: [UInt8], _ purpose: Purpose, cluster: String, key: SecretKey,
         cipher: AuthenticatedCipher, nonce: [UInt8]
     ) -> [UInt8] {
-        precondition(nonce.count == AuthenticatedCipher.nonceSize, "\(nonce.count) bytes of nonce")
+        precondition(nonce.count == AuthenticatedCipher.nonceSize, "invalid nonce length \(nonce.count)")
         var message = clear(purpose, cluster, key.id, nonce)
         let count = message.count
         message += content
@@ -32,7 +33,8 @@ package enum KeyringLetter {
         return Array(message[(count - head)...])
     }
 
-    /// The key that a letter is sealed with; nil for what is no letter.
+    /// Returns the ID of the key that encrypted `envelope`, or nil if the envelope's size is
+    /// invalid.
     package static func key(of letter: [UInt8]) -> KeyID? {
         guard letter.count >= head + AuthenticatedCipher.tagSize, letter.count <= longest else {
             return nil
@@ -41,7 +43,8 @@ package enum KeyringLetter {
         return reader.readUInt32().map(KeyID.init(rawValue:))
     }
 
-    /// Nil unless it was sealed with this cipher's key, for this purpose and this cluster.
+    /// Returns the plaintext, or nil unless the envelope was encrypted with this cipher's key for
+    /// the same purpose and cluster.
     package static func open(
         _ letter: [UInt8], _ purpose: Purpose, cluster: String, cipher: AuthenticatedCipher
     ) -> ArraySlice<UInt8>? {
@@ -53,10 +56,11 @@ package enum KeyringLetter {
         return message[count..<message.count - AuthenticatedCipher.tagSize]
     }
 
-    /// Twelve bytes of the system's randomness, for whoever seals a letter now and then.
+    /// Returns a 12-byte nonce from the system's secure random generator. Suitable for senders that
+    /// encrypt only occasionally.
     package static func randomNonce() -> [UInt8] {
         var nonce = [UInt8](repeating: 0, count: AuthenticatedCipher.nonceSize)
-        precondition(RAND_bytes(&nonce, Int32(nonce.count)) == 1, "no randomness from the system")
+        precondition(RAND_bytes(&nonce, Int32(nonce.count)) == 1, "the system's random number generator failed")
         return nonce
     }
 

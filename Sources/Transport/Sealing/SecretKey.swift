@@ -1,8 +1,10 @@
 import COpenSSL
 package import GrepvineDistCore
 
-/// 32 bytes that gossip is sealed with. Nothing prints them: its description is the key's name.
+/// A 32-byte AES-256-GCM key that encrypts gossip between nodes. Its `description` shows only the
+/// key ID, never the key bytes.
 public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
+    /// The size of a key in bytes: 32.
     public static let size = 32
 
     package let bytes: [UInt8]
@@ -14,7 +16,9 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         id = Self.id(of: self.bytes)
     }
 
-    /// Base64 of 44 characters, or 64 hexadecimal digits; nil for anything else.
+    /// Creates a key from its text form. Returns nil if the text has any other format.
+    ///
+    /// - Parameter text: 44 characters of padded standard Base64, or 64 hexadecimal digits.
     public init?(text: some StringProtocol) {
         let characters = Array(text.utf8)
         switch characters.count {
@@ -24,18 +28,21 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// A new one, from the system's randomness.
+    /// Returns a new key from OpenSSL's cryptographically secure random generator. Stops the
+    /// process if the generator fails.
     public static func random() -> GrepvineSecretKey {
         var bytes = [UInt8](repeating: 0, count: size)
         guard RAND_bytes(&bytes, Int32(size)) == 1, let key = SecretKey(bytes) else {
-            preconditionFailure("no randomness from the system")
+            preconditionFailure("the system's random number generator failed")
         }
         return key
     }
 
+    /// The word `key` followed by the key ID. Safe to log.
     public var description: String { "key \(id)" }
 
-    /// A hash of more than the key, so that its name is of no use for anything else.
+    /// Derives the key ID: the first four bytes of the SHA-256 of a fixed prefix and the key. The
+    /// prefix provides domain separation, so the ID is useless for any other purpose.
     private static func id(of bytes: [UInt8]) -> KeyID {
         let named = Array("grepvine gossip key".utf8) + bytes
         var digest = [UInt8](repeating: 0, count: 32)
@@ -55,12 +62,13 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         return bytes
     }
 
-    /// 43 characters and one sign of padding, as 32 bytes have.
+    /// Decodes the Base64 form of a 32-byte key: 43 characters and one `=`. Returns an empty array
+    /// if the text is malformed.
     private static func base64(_ characters: [UInt8]) -> [UInt8] {
         guard characters.last == UInt8(ascii: "=") else { return [] }
         return Base64.decoded(characters.dropLast()) ?? []
     }
 }
 
-/// Within the package the short name does.
+/// The short name of `GrepvineSecretKey` within the package.
 package typealias SecretKey = GrepvineSecretKey

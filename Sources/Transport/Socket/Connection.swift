@@ -2,37 +2,40 @@ import CLinux
 import Glibc
 import GrepvineDistCore
 
-/// One TCP connection with its two buffers. It moves bytes when told to and never waits; what the
-/// bytes mean, and when to give up on a slow peer, is the owner's.
+/// A non-blocking TCP connection with an input and an output buffer. It reads and writes only when
+/// asked. Parsing, and deciding when to disconnect a slow peer, are up to the caller.
 package final class Connection {
+    /// The result of one read from the socket. `failed` carries the errno value.
     package enum Filled: Hashable, Sendable {
         case read(Int)
         case wouldBlock
-        /// `inputLimit` bytes are waiting: consume some first.
+        /// The input buffer already holds `inputLimit` bytes; the caller must consume some first.
         case full
-        /// The peer will send no more; it may still read (half-close).
+        /// The peer has finished sending, but may still be reading (half-close).
         case closed
         case failed(Int32)
     }
 
+    /// The result of one write to the socket. `failed` carries the errno value.
     package enum Flushed: Hashable, Sendable {
         case done
-        /// All that may leave has left, and more is there.
+        /// Everything up to the offset passed to `flush(upTo:)` has been sent, and later output
+        /// remains buffered.
         case held
-        /// The peer is not reading: ask for `.write` and flush again then.
+        /// The socket's send buffer is full. Poll for `.write`, then flush again.
         case wouldBlock
         case failed(Int32)
     }
 
-    /// The smallest room given to one read.
+    /// The minimum buffer space offered to one read, in bytes.
     private static let readSize = 16 << 10
 
-    /// -1 once closed.
+    /// The socket's file descriptor, or -1 after `close`.
     @exclusivity(unchecked) package private(set) var descriptor: Int32
     package let peer: SocketAddress
-    // One thread owns a connection, so these need no check of exclusive access, which would cost
-    // as much as appending a short reply. Other modules go through `input` and `output`, because
-    // the attribute says nothing to them.
+    // Only one thread uses a connection, so these buffers skip Swift's exclusivity checks, which
+    // would cost as much as appending a short reply. The attribute has no effect in other modules,
+    // so those use the `input` and `output` accessors.
     @exclusivity(unchecked) private var received = IOBuffer()
     @exclusivity(unchecked) private var unsent = IOBuffer()
 
@@ -46,20 +49,21 @@ package final class Connection {
         _modify { yield &unsent }
     }
 
-    /// Input is not read beyond this many pending bytes.
+    /// The maximum number of unconsumed bytes in the input buffer. Reading stops at this limit.
     package let inputLimit: Int
-    /// Bytes that may wait for a peer that does not read; see `isOverOutputLimit`.
+    /// The limit on unsent output, in bytes. The caller enforces it; see `isOverOutputLimit`.
     package let outputLimit: Int
     @exclusivity(unchecked) package private(set) var bytesReceived: UInt64 = 0
     @exclusivity(unchecked) package private(set) var bytesSent: UInt64 = 0
-    /// The connection was given up because the peer did not confirm what it was sent.
+    /// Whether the connection failed with ETIMEDOUT because the peer did not acknowledge sent data.
     package private(set) var wasSilent = false
-    /// The last `fill` took all that there was room for: more may be waiting.
+    /// Whether the last `fill` used all the buffer space offered, so the socket may have more data.
     @exclusivity(unchecked) package private(set) var mayHoldMore = false
-    /// The connection is still being made: when writable, call `finishConnecting`.
+    /// Whether the non-blocking connect is still in progress. Call `finishConnecting` once the
+    /// socket is writable.
     @exclusivity(unchecked) package private(set) var isConnecting: Bool
 
-    /// Takes over an accepted descriptor.
+    /// Takes ownership of an accepted socket.
     package init(
         _ accepted: Accepted, inputLimit: Int = 32 << 20, outputLimit: Int = 64 << 20
     ) {
@@ -70,13 +74,13 @@ package final class Connection {
         isConnecting = false
     }
 
-    /// Bytes of data in a packet that pass nearly every network.
+    /// A TCP maximum segment size (MSS), in bytes, that fits the path MTU of nearly every network.
     private static let narrowSegment = 1200
 
-    /// Starts to connect.
+    /// Starts a non-blocking connect to `peer`.
     ///
-    /// - Parameter isNarrow: sends and takes small packets only, for networks that drop larger ones
-    ///   without a word.
+    /// - Parameter clampsMSS: Limits the TCP segment size in both directions, for networks that
+    ///   silently drop larger packets (path MTU black holes).
     package init(
         to peer: SocketAddress, isNarrow: Bool = false, inputLimit: Int = 32 << 20,
         outputLimit: Int = 64 << 20
@@ -94,24 +98,25 @@ package final class Connection {
 
     deinit { close() }
 
-    /// The connection has been made, and is not closed.
+    /// Whether the connect has completed and the connection has not been closed.
     package var isEstablished: Bool { descriptor >= 0 && !isConnecting }
 
-    /// Fails once something that was sent is not confirmed for so long. Without this the kernel
-    /// sends it again ever more rarely, so that a connection stays dead long after the network is
-    /// well again.
+    /// Makes the connection fail when sent data stays unacknowledged for `time` (TCP_USER_TIMEOUT).
+    /// Otherwise the kernel retransmits with exponential backoff, and the connection stays unusable
+    /// long after the network has recovered.
     package func limitSilence(to time: Duration) {
         _ = grepvine_set_tcp_user_timeout(descriptor, Int32(clamping: time.wholeMilliseconds))
     }
 
-    /// Whether the connection was made, once the descriptor is writable or hung up.
+    /// Completes a non-blocking connect, and throws if it failed. Call once the socket is writable
+    /// or hung up.
     package func finishConnecting() throws(SocketError) {
         isConnecting = false
         _ = try checked(grepvine_connect_result(descriptor), .connect, peer.description)
     }
 
-    /// One read into the input buffer, with room for at least `expected` bytes when the owner
-    /// knows that so many are coming.
+    /// Reads once from the socket into the input buffer. If the caller knows that `expected` bytes
+    /// are coming, the buffer is sized for them, up to `inputLimit`.
     package func fill(expecting expected: Int = 0) -> Filled {
         let allowed = inputLimit - input.count
         guard allowed > 0 else { return .full }
@@ -133,12 +138,13 @@ package final class Connection {
         return code
     }
 
-    /// Where the output ends: all bytes that were ever put into it.
+    /// The stream offset of the end of the output: the total number of bytes sent or buffered so
+    /// far.
     package var outputEnd: UInt64 { bytesSent + UInt64(output.count) }
 
-    /// One write of what is in the output buffer.
+    /// Writes once from the output buffer to the socket.
     ///
-    /// - Parameter end: what lies behind that place, counted as `outputEnd` is, may not leave yet.
+    /// - Parameter end: A stream offset, as in `outputEnd`. Bytes from this offset on are withheld.
     package func flush(upTo end: UInt64 = .max) -> Flushed {
         let pending = output.readable
         guard pending.count > 0 else { return .done }
@@ -154,19 +160,21 @@ package final class Connection {
         return output.isEmpty ? .done : .held
     }
 
-    /// More waits for the peer than the limit: stop reading from it, or cut it off.
+    /// Whether the unsent output exceeds `outputLimit`. The caller should then stop reading from
+    /// the peer or disconnect it.
     package var isOverOutputLimit: Bool { output.count > outputLimit }
 
-    /// Gives back the memory of buffers that are empty and larger than `kept`. For idle times.
+    /// Frees each buffer that is empty and larger than `retained` bytes. Call when the connection
+    /// is idle.
     package func shrink(keeping kept: Int = 0) {
         input.shrink(keeping: kept)
         output.shrink(keeping: kept)
     }
 
-    /// Says that nothing more will be sent; reading goes on.
+    /// Shuts down the sending side of the socket (half-close). Reading remains possible.
     package func finishSending() { grepvine_shutdown_sending(descriptor) }
 
-    /// Remove it from the poller first.
+    /// Closes the socket. The caller must remove it from the poller first.
     package func close() {
         guard descriptor >= 0 else { return }
         grepvine_close(descriptor)

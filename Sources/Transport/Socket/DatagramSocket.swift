@@ -2,25 +2,26 @@ import CLinux
 import Glibc
 package import GrepvineDistCore
 
-/// UDP in batches: up to 32 datagrams a system call, in memory reserved once.
+/// A non-blocking UDP socket that sends and receives up to 32 datagrams per system call, using
+/// preallocated buffers.
 package final class DatagramSocket {
-    /// Bytes a datagram may have. Longer ones are dropped and counted when they come in.
+    /// The maximum datagram size, in bytes. Larger incoming datagrams are dropped and counted.
     package static let maximumSize = 2048
     private static let batch = Int(grepvine_datagram_batch)
 
     package let descriptor: Int32
-    /// The address really bound.
+    /// The address that the socket is bound to, with the actual port if port 0 was requested.
     package let local: SocketAddress
-    /// Datagrams that came in longer than `maximumSize`.
+    /// The number of incoming datagrams dropped for exceeding `maxDatagramSize`.
     package private(set) var truncated: UInt64 = 0
-    /// Datagrams that the system refused to send or had no room for.
+    /// The number of outgoing datagrams that the kernel rejected or had no buffer space for.
     package private(set) var dropped: UInt64 = 0
 
     private let inbound = Slab(slots: batch, size: maximumSize)
     private let outbound = Slab(slots: batch, size: maximumSize)
     private var queued = 0
 
-    /// A host name is resolved, which may block; port 0 lets the system choose.
+    /// Binds to `address`. Resolving a host name may block. With port 0, the system chooses a port.
     package init(_ address: Address) throws(SocketError) {
         guard var plain = try Resolver.resolve(address).first?.plain else {
             throw SocketError(.bind, address: address.description, code: EADDRNOTAVAIL)
@@ -32,14 +33,15 @@ package final class DatagramSocket {
 
     deinit { grepvine_close(descriptor) }
 
-    /// Hands up to 32 datagrams to `body` and returns how many came; 0 when none are waiting. The
-    /// bytes are valid within `body` only.
+    /// Receives up to 32 datagrams and calls `body` for each that is not oversized. Returns the
+    /// number received, or 0 if none is pending. The bytes are valid only inside `body`.
     package func receive(
         _ body: (UnsafeRawBufferPointer, SocketAddress) -> Void
     ) throws(SocketError) -> Int {
         let got = grepvine_datagram_receive(
             descriptor, inbound.bytes, inbound.size, inbound.datagrams, Int32(Self.batch))
-        // Refusals of earlier datagrams (ICMP) surface here and say nothing about this socket.
+        // ECONNREFUSED reports an ICMP error for a datagram sent earlier; this socket is still
+        // usable.
         if got == -EAGAIN || got == -ECONNREFUSED { return 0 }
         let count = Int(try checked(got, .receive, local.description))
         for index in 0..<count {
@@ -53,9 +55,9 @@ package final class DatagramSocket {
         return count
     }
 
-    /// Queues a datagram; a full batch goes out by itself.
+    /// Queues a datagram, and flushes automatically when the batch is full.
     package func send(_ bytes: UnsafeRawBufferPointer, to peer: SocketAddress) {
-        precondition(bytes.count <= Self.maximumSize, "datagram of \(bytes.count) bytes")
+        precondition(bytes.count <= Self.maximumSize, "datagram of \(bytes.count) bytes exceeds the size limit")
         outbound.fill(queued, with: bytes, peer: peer)
         queued += 1
         if queued == Self.batch { flush() }
@@ -65,8 +67,8 @@ package final class DatagramSocket {
         bytes.withUnsafeBytes { send($0, to: peer) }
     }
 
-    /// Sends what is queued. A datagram that cannot go is dropped and counted: UDP promises
-    /// nothing, and gossip sends again.
+    /// Sends the queued datagrams. A datagram that cannot be sent is dropped and counted, which is
+    /// acceptable because UDP is unreliable and gossip retransmits.
     package func flush() {
         var first = 0
         while first < queued {
@@ -80,7 +82,8 @@ package final class DatagramSocket {
     }
 }
 
-/// Slots of equal size in one block, with the description of each.
+/// Storage for a batch of datagrams: equal-size slots in one allocation, plus each datagram's
+/// length and peer address.
 private final class Slab {
     let size: Int
     let bytes: UnsafeMutablePointer<UInt8>

@@ -2,19 +2,20 @@ import CLinux
 import Glibc
 package import GrepvineDistCore
 
-/// A descriptor for a new connection and who is at the other end.
+/// The file descriptor and remote address of a newly accepted TCP connection.
 package struct Accepted: Sendable {
     package let descriptor: Int32
     package let peer: SocketAddress
 }
 
-/// Takes TCP connections, without blocking.
+/// A non-blocking TCP listening socket.
 package final class Listener: Sendable {
     package let descriptor: Int32
-    /// The address really bound: the port is known even if 0 was asked for.
+    /// The address that the socket is bound to, with the actual port if port 0 was requested.
     package let local: SocketAddress
 
-    /// Binds and listens. A host name is resolved, which may block; port 0 lets the system choose.
+    /// Binds to `address` and listens. Resolving a host name may block. With port 0, the system
+    /// chooses a port.
     package init(_ address: Address, backlog: Int = 1024) throws(SocketError) {
         guard var plain = try Resolver.resolve(address).first?.plain else {
             throw SocketError(.listen, address: address.description, code: EADDRNOTAVAIL)
@@ -26,7 +27,7 @@ package final class Listener: Sendable {
 
     deinit { grepvine_close(descriptor) }
 
-    /// The next connection; nil when none is waiting.
+    /// Accepts the next connection, or returns nil if none is pending.
     package func accept() throws(SocketError) -> Accepted? {
         var peer = grepvine_address()
         let result = grepvine_accept(descriptor, &peer)
@@ -36,7 +37,7 @@ package final class Listener: Sendable {
     }
 }
 
-/// What a descriptor alone can tell or do.
+/// Operations on a raw socket descriptor.
 package enum Socket {
     package static func localAddress(of descriptor: Int32) throws(SocketError) -> SocketAddress {
         var plain = grepvine_address()
@@ -44,6 +45,6 @@ package enum Socket {
         return SocketAddress(plain)
     }
 
-    /// For a descriptor that never became a `Connection`.
+    /// Closes a descriptor that is not owned by a `Connection`.
     package static func close(_ descriptor: Int32) { grepvine_close(descriptor) }
 }

@@ -1,9 +1,9 @@
 import Glibc
 
-/// A mutual exclusion over pthread_mutex: a nanosecond slower than the standard library's, but
-/// the thread sanitizer understands it.
+/// A mutex built on pthread_mutex. It is about a nanosecond slower than the standard library's, but
+/// Thread Sanitizer understands it.
 package final class Lock: @unchecked Sendable {
-    // Sendable: a mutex is made to be shared; its address never changes.
+    // Sendable: a pthread mutex is thread-safe, and its address never changes.
     private let mutex: UnsafeMutablePointer<pthread_mutex_t>
 
     package init() {

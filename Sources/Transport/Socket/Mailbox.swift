@@ -1,22 +1,23 @@
-/// Messages from any thread to one: bounded, and one wake for as many as pile up. The receiver
-/// takes all of them under one lock by swapping arrays.
+/// A bounded multi-producer, single-consumer message queue between threads. Wakeups are coalesced,
+/// and the consumer takes all pending messages with one lock acquisition by swapping arrays.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
-    // Sendable: `messages` and `isClosed` are touched under the lock only.
+    // Sendable: `messages` and `isClosed` are accessed only under the lock.
     @usableFromInline let lock = Lock()
     @usableFromInline var messages: [Message] = []
     @usableFromInline var isClosed = false
     package let capacity: Int
-    /// Several mailboxes of one thread may share it.
+    /// Wakes the consumer thread. Several mailboxes with the same consumer may share one wakeup.
     package let wakeup: Wakeup
 
     @inlinable
     package init(capacity: Int, wakeup: Wakeup) {
-        precondition(capacity > 0, "room for \(capacity) messages")
+        precondition(capacity > 0, "mailbox capacity must be positive, got \(capacity)")
         self.capacity = capacity
         self.wakeup = wakeup
     }
 
-    /// False when the mailbox is full or closed, and then nothing was posted.
+    /// Enqueues `message` and wakes the consumer. Returns false and enqueues nothing if the mailbox
+    /// is full or closed.
     @inlinable
     package func post(_ message: Message) -> Bool {
         lock.lock()
@@ -27,24 +28,24 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
         return fits
     }
 
-    /// Swaps everything posted so far into `batch`, which must be empty and whose memory is used
-    /// for what comes next. Clear the wakeup before, not after.
+    /// Moves all pending messages into `batch`, which must be empty; the mailbox reuses its
+    /// storage. Clear the wakeup before draining, or a wakeup can be lost.
     @inlinable
     package func drain(into batch: inout [Message]) {
-        precondition(batch.isEmpty, "\(batch.count) messages would be lost")
+        precondition(batch.isEmpty, "batch must be empty, but holds \(batch.count) messages")
         lock.lock()
         swap(&messages, &batch)
         lock.unlock()
     }
 
-    /// The mailbox was closed.
+    /// Whether `close` has been called.
     package var isOver: Bool {
         lock.lock()
         defer { lock.unlock() }
         return isClosed
     }
 
-    /// From now on nothing can be posted; what was posted can still be drained.
+    /// Closes the mailbox. Further posts fail, but pending messages can still be drained.
     @inlinable
     package func close() {
         lock.lock()
@@ -55,10 +56,10 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
 }
 
 extension Mailbox {
-    /// Hands over what is posted, on the thread that calls, until the mailbox is closed; what was
-    /// posted before that comes last.
+    /// Runs the consumer loop on the calling thread: passes batches of messages to `body` until the
+    /// mailbox is closed and drained.
     ///
-    /// - Parameter idle: called after each second in which nothing came.
+    /// - Parameter idle: Called after each second without messages.
     package func serve(idle: () -> Void = {}, _ body: ([Message]) -> Void) {
         guard let poller = try? Poller(capacity: 1),
             (try? poller.add(wakeup.descriptor, token: 0, interest: .read)) != nil

@@ -1,9 +1,10 @@
 package import GrepvineDistCore
 
-/// Both directions between what the members are called and where they are, so that neither
-/// parsing nor formatting happens per datagram.
+/// A two-way cache between members' advertised addresses and numeric socket addresses. It avoids
+/// parsing or formatting an address for every datagram.
 package struct PeerAddresses: Sendable {
-    /// Strangers cannot make it grow beyond this: it starts over.
+    /// The maximum number of entries per map. A full map is cleared, so unknown senders cannot grow
+    /// it without bound.
     private static let limit = 4096
 
     private var sockets: [Address: SocketAddress] = [:]
@@ -11,7 +12,8 @@ package struct PeerAddresses: Sendable {
 
     package init() {}
 
-    /// Where to send; nil for a name that was never `learn`ed.
+    /// Returns the socket address for `address`, or nil for a host name that is not cached (see
+    /// `insert`).
     package mutating func socketAddress(of address: Address) -> SocketAddress? {
         if let known = sockets[address] { return known }
         guard let numeric = SocketAddress(address) else { return nil }
@@ -19,7 +21,7 @@ package struct PeerAddresses: Sendable {
         return numeric
     }
 
-    /// What a sender is called: its learned name, or else its numeric address.
+    /// Returns the cached advertised address of a sender, or else its numeric address.
     package mutating func address(of socket: SocketAddress) -> Address {
         if let known = names[socket] { return known }
         let numeric = socket.address
@@ -28,7 +30,7 @@ package struct PeerAddresses: Sendable {
         return numeric
     }
 
-    /// Records what a resolver found.
+    /// Caches the result of resolving `address`.
     package mutating func learn(_ address: Address, at socket: SocketAddress) {
         if sockets.count >= Self.limit { sockets.removeAll() }
         if names.count >= Self.limit { names.removeAll() }

@@ -1,7 +1,7 @@
 import CLinux
 import GrepvineDistCore
 
-/// What to be told about.
+/// The readiness events that a `Poller` reports for a descriptor.
 package struct Interest: OptionSet, Hashable, Sendable {
     package let rawValue: UInt32
 
@@ -9,34 +9,37 @@ package struct Interest: OptionSet, Hashable, Sendable {
 
     package static let read = Interest(rawValue: grepvine_readable)
     package static let write = Interest(rawValue: grepvine_writable)
-    /// Be told of changes only, which costs the system half as much: what is left unread must be
-    /// asked for again, with `Poller.modify`.
+    /// Report only changes in readiness, which halves the cost in the kernel. A caller that leaves
+    /// data unread must re-arm the descriptor with `Poller.modify`.
     package static let edges = Interest(rawValue: grepvine_edges)
 }
 
-/// One descriptor that is ready.
+/// A readiness event for one descriptor.
 package struct Readiness: Sendable {
     package let token: UInt64
     let ready: UInt32
 
     package var isReadable: Bool { ready & grepvine_readable != 0 }
     package var isWritable: Bool { ready & grepvine_writable != 0 }
-    /// The peer has sent its last byte, which may be behind others (with `Interest.edges`).
+    /// Whether the peer has finished sending; unread data may remain. Reported with
+    /// `PollInterest.edgeTriggered`.
     package var isEnding: Bool { ready & grepvine_peer_closed != 0 }
-    /// The connection is gone both ways, or failed. Reading tells which.
+    /// Whether the connection is closed in both directions or has failed. A read reveals which.
     package var isHungUp: Bool { ready & grepvine_hung_up != 0 }
 }
 
-/// Waits for descriptors. What is not dealt with is reported again, so ask for `.write` only while
-/// output is pending; with `.edges` it is not. A token names the descriptor to the owner.
+/// Waits for readiness events on file descriptors, each identified by a caller-chosen token. Events
+/// are level-triggered unless `.edgeTriggered` is set, so register `.write` only while output is
+/// pending.
 package struct Poller: ~Copyable, @unchecked Sendable {
-    // Sendable: descriptor and event array are used by the one owner of this value.
+    // Sendable: the descriptor and the event array are reachable only through this noncopyable
+    // value.
     private let descriptor: Int32
     private let events: UnsafeMutableBufferPointer<grepvine_event>
 
-    /// At most `capacity` events come back from one wait.
+    /// Creates a poller that returns at most `capacity` events per wait.
     package init(capacity: Int = 256) throws(SocketError) {
-        precondition(capacity > 0, "room for \(capacity) events")
+        precondition(capacity > 0, "poller capacity must be positive, got \(capacity)")
         descriptor = try checked(grepvine_poll_create(), .poll)
         events = .allocate(capacity: capacity)
         events.initialize(repeating: grepvine_event(token: 0, ready: 0))
@@ -61,14 +64,14 @@ package struct Poller: ~Copyable, @unchecked Sendable {
             grepvine_poll_modify(self.descriptor, descriptor, token, interest.rawValue), .poll)
     }
 
-    /// Call before the descriptor is closed.
+    /// Unregisters `descriptor`. Call before closing it.
     package func remove(_ descriptor: Int32) throws(SocketError) {
         _ = try checked(grepvine_poll_remove(self.descriptor, descriptor), .poll)
     }
 
-    /// How many events there are, readable through the subscript until the next wait. Waits until
-    /// there is one or `timeout` has passed; nil waits for ever. Whole milliseconds, rounded up,
-    /// unless it `isExact`: timers that are due together are then served together.
+    /// Blocks until an event occurs or `timeout` elapses (nil waits indefinitely), and returns the
+    /// number of events. Read them through the subscript before the next wait. Unless `isExact`,
+    /// the timeout is rounded up to a millisecond, which coalesces timers with nearby deadlines.
     package func wait(timeout: Duration?, isExact: Bool = false) throws(SocketError) -> Int {
         let nanoseconds = timeout.map { Self.nanoseconds($0, isExact: isExact) } ?? -1
         let count = grepvine_poll_wait(

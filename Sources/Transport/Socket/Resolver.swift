@@ -1,10 +1,10 @@
 import CLinux
 package import GrepvineDistCore
 
-/// Names into numbers.
+/// Resolves host names to socket addresses.
 package enum Resolver {
-    /// All addresses of a host, in the system's order of preference. Blocks for as long as the
-    /// name service takes, so never call it on a loop's thread unless the host is numeric.
+    /// Returns the addresses of a host in the system's order of preference. Blocks during the DNS
+    /// lookup, so never call it on an event loop thread unless the host is numeric.
     package static func resolve(_ address: Address) throws(SocketError) -> [SocketAddress] {
         if let numeric = SocketAddress(address) { return [numeric] }
         let capacity = 256

@@ -1,7 +1,7 @@
 import CLinux
 package import GrepvineDistCore
 
-/// A numeric internet address with a port: what the kernel understands, as a small value.
+/// A numeric IPv4 or IPv6 address and port, stored as a compact value.
 package struct SocketAddress: Hashable, Sendable {
     let high: UInt64
     let low: UInt64
@@ -9,7 +9,8 @@ package struct SocketAddress: Hashable, Sendable {
     package let port: UInt16
     package let isIPv6: Bool
 
-    /// Nil unless the host is numeric (`127.0.0.1`, `::1`, `fe80::1%eth0`). Asks no one.
+    /// Parses a numeric host such as `127.0.0.1`, `::1` or `fe80::1%eth0`. Returns nil for a host
+    /// name; never performs a DNS lookup.
     package init?(_ address: Address) {
         var plain = grepvine_address()
         guard grepvine_address_parse(address.host, address.port, &plain) == 0 else { return nil }
@@ -28,12 +29,13 @@ package struct SocketAddress: Hashable, Sendable {
         grepvine_address(high: high, low: low, scope: scope, port: port, family: isIPv6 ? 6 : 4)
     }
 
-    /// The numeric host and the port. Makes a string: keep it rather than ask again.
+    /// The numeric host and port as an `Address`. Each access formats a string, so cache the
+    /// result.
     package var address: Address {
         var plain = plain
         let host = withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { text in
             let code = grepvine_address_format(&plain, text.baseAddress, text.count)
-            precondition(code == 0, "a numeric address always has a text")
+            precondition(code == 0, "cannot format a numeric address")
             return String(cString: text.baseAddress.unsafelyUnwrapped)
         }
         return Address(host: host, port: port)

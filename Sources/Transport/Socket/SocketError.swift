@@ -1,16 +1,17 @@
 import CLinux
 import Glibc
 
-/// A socket call that the world refused.
+/// A failed socket system call or host name lookup.
 package struct SocketError: Error, Hashable, Sendable {
+    /// The kind of call that failed.
     package enum Operation: String, Hashable, Sendable {
         case poll, wake, listen, accept, connect, bind, resolve, send, receive
     }
 
     package let operation: Operation
-    /// The address it was about, as people write it; empty when there is none.
+    /// The address involved, in human-readable form; empty if there is none.
     package let address: String
-    /// The system's error number; for `resolve` the resolver's negative code.
+    /// The errno value, or the resolver's negative error code for `resolve`.
     package let code: Int32
 
     package init(_ operation: Operation, address: String = "", code: Int32) {
@@ -20,7 +21,8 @@ package struct SocketError: Error, Hashable, Sendable {
     }
 
     package var isAddressInUse: Bool { code == EADDRINUSE }
-    /// Out of file descriptors: accepting again makes sense only after something was closed.
+    /// Whether the process or the system has run out of file descriptors. Retry `accept` only after
+    /// a descriptor has been closed.
     package var isOutOfDescriptors: Bool { code == EMFILE || code == ENFILE }
 }
 
@@ -30,17 +32,18 @@ extension SocketError: CustomStringConvertible {
         return "\(what): \(reason)"
     }
 
-    /// Without the address.
+    /// The error text, without the operation and the address.
     package var reason: String {
         switch (operation, code) {
         case (.resolve, _): String(cString: grepvine_resolve_error(code)).lowercased()
-        case (_, EADDRINUSE): "address already in use; another process listens there"
+        case (_, EADDRINUSE): "address already in use; another process is listening on it"
         default: String(cString: strerror(code)).lowercased()
         }
     }
 }
 
-/// The value, or a typed error for the `-errno` that the C layer returns.
+/// Returns a non-negative result of a C call unchanged, and throws a `SocketError` for a negative
+/// one (`-errno`).
 func checked(
     _ result: Int32, _ operation: SocketError.Operation, _ address: @autoclosure () -> String = ""
 ) throws(SocketError) -> Int32 {

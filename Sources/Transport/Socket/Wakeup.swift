@@ -1,10 +1,10 @@
 import CLinux
 import Synchronization
 
-/// Wakes a thread that waits in a `Poller`, from any thread. Signals that come before the sleeper
-/// has cleared the last one cost one atomic exchange and no system call.
+/// Lets any thread wake a thread that is waiting in a `Poller`. Until the woken thread calls
+/// `clear`, further signals cost one atomic exchange and no system call.
 package final class Wakeup: Sendable {
-    /// Register it for reading.
+    /// The descriptor to register with the poller for `.read`.
     package let descriptor: Int32
     private let isSignalled = Atomic(false)
 
@@ -20,8 +20,8 @@ package final class Wakeup: Sendable {
         precondition(code == 0, "eventfd write: error \(-code)")
     }
 
-    /// Call first thing after waking and look for work after it: what is posted later signals
-    /// again, so nothing is slept through.
+    /// Resets the signal. Call this immediately after waking and before checking for work: work
+    /// posted later then signals again, so no wakeup is lost.
     package func clear() {
         let code = grepvine_wakeup_clear(descriptor)
         precondition(code == 0, "eventfd read: error \(-code)")

@@ -6,11 +6,12 @@ import GrepvineTransport
 extension Command {
     static let backupCreate = Command(
         "backup create", arguments: "DIRECTORY", arity: 1...1,
-        summary: "Write every key of the running cluster to a new directory.",
+        summary: "Back up all keys of a running cluster to a new directory.",
         details: [
-            "Each value is the latest one when it is read, from as many owners as `get` asks, and"
-                + " expires when it would have. Writes go on meanwhile. Exit code 3 means that part"
-                + " of the cluster could not be asked; the backup says so, too."
+            "Each key is read at the same consistency level as `get` and saved with its"
+                + " expiry time. Writes continue during the backup, so it is not a"
+                + " point-in-time snapshot. Exit code 3 means that some partitions could not be"
+                + " read; the backup is then marked incomplete."
         ]
     ) { invocation in
         let directory = invocation.path
@@ -32,7 +33,8 @@ extension Command {
                     keys.removeFirst(next.count)
                     let entries = try await client.get(next)
                     for key in next {
-                        // What is gone by now, and a note of a transaction under way, is no value.
+                        // Skip keys deleted since they were listed, and internal records such as
+                        // those of open transactions.
                         guard let entry = entries[key], !entry.contentType.isHidden else {
                             continue
                         }
@@ -61,8 +63,8 @@ extension Command {
 
     static let backupVerify = Command(
         "backup verify", arguments: "DIRECTORY", arity: 1...1,
-        summary: "Read all of a backup and look at every checksum.",
-        details: ["Exit code 1 means that something is damaged or missing."]
+        summary: "Verify every checksum of a backup.",
+        details: ["Exit code 1 means that data is corrupt or missing."]
     ) { invocation in
         let directory = invocation.path
         let (manifest, reports) = try explaining { () throws(StateError) in
@@ -78,21 +80,21 @@ extension Command {
         let keys = reports.reduce(0) { $0 + $1.values }
         for report in reports {
             for range in report.damaged {
-                invocation.console.say("grepvine: \(report.path) is damaged at \(range.lowerBound)")
+                invocation.console.say("grepvine: \(report.path) is corrupt at offset \(range.lowerBound)")
             }
         }
         guard keys == manifest.keys, reports.allSatisfy(\.damaged.isEmpty) else {
             let (found, all) = (BenchReport.grouped(keys), BenchReport.grouped(manifest.keys))
-            invocation.console.say("grepvine: \(found) of \(all) keys are sound")
+            invocation.console.say("grepvine: \(found) of \(all) keys are valid")
             return .negative
         }
-        invocation.console.output.write("all \(BenchReport.grouped(keys)) keys are sound\n")
+        invocation.console.output.write("all \(BenchReport.grouped(keys)) keys are valid\n")
         return .success
     }
 
     static let backupList = Command(
         "backup list", arguments: "DIRECTORY", arity: 1...1,
-        summary: "List the backups in a directory, the oldest first."
+        summary: "List the backups in a directory, oldest first."
     ) { invocation in
         let path = invocation.path
         let (found, damaged) = try explaining { () throws(StateError) in
@@ -100,23 +102,23 @@ extension Command {
         }
         for error in damaged { invocation.console.say("grepvine: \(error)") }
         guard !found.isEmpty || !damaged.isEmpty else {
-            invocation.console.say("grepvine: there is no finished backup in \(path)")
+            invocation.console.say("grepvine: no finished backup in \(path)")
             return .negative
         }
         let rows = found.map { path, manifest in
             [
                 path, manifest.began.rfc3339,
-                manifest.missing == 0 ? "whole" : "lacks \(manifest.missing) partitions",
+                manifest.missing == 0 ? "complete" : "\(manifest.missing) partitions missing",
                 BenchReport.grouped(manifest.keys), ByteText.approximate(manifest.bytes),
             ]
         }
         invocation.console.output.write(
-            TextTable.text([["backup", "began", "state", "keys", "values"]] + rows, leftAligned: 3))
+            TextTable.text([["backup", "started", "state", "keys", "size"]] + rows, leftAligned: 3))
         return damaged.isEmpty ? .success : .partial
     }
 }
 
-/// How many keys to read at once: so many that their values take some megabytes.
+/// Adapts the number of keys per batched read so that each batch returns about 4 MiB of values.
 struct ReadBatch {
     private(set) var size = 16
 
@@ -136,11 +138,11 @@ extension Record {
 }
 
 extension Invocation {
-    /// The first argument as the name of a file.
+    /// The first argument, as a file path.
     var path: String { String(decoding: arguments[0].bytes, as: UTF8.self) }
 }
 
-/// What is wrong with files, as a message to people.
+/// Runs `body` and rethrows a data directory error as a `CommandError`.
 func explaining<Value>(_ body: () throws(StateError) -> Value) throws(Stop) -> Value {
     do throws(StateError) { return try body() } catch { throw Stop(error.description) }
 }

@@ -8,11 +8,11 @@ import GrepvineTransport
 extension Command {
     static let restore = Command(
         "restore", arguments: "DIRECTORY", arity: 1...1,
-        summary: "Write the keys of a backup to a running cluster.",
+        summary: "Restore a backup into a running cluster.",
         details: [
-            "The cluster must be empty, unless --overwrite says that keys of the backup may take"
-                + " the place of what is there. What has expired since stays away. Exit code 3"
-                + " means that some keys are damaged in the backup or could not be written."
+            "The cluster must be empty unless --overwrite is given. Keys that have"
+                + " expired since the backup are skipped. Exit code 3 means that some keys are"
+                + " corrupt in the backup or could not be written."
         ]
     ) { invocation in
         let directory = invocation.path
@@ -34,13 +34,14 @@ extension Command {
         for try await case .hit(let hit) in client.grep(query) {
             let key = JSONWriter.quoted(hit.key.description)
             throw Stop(
-                "the cluster is not empty: it has \(key), for one; nothing was written. --overwrite"
-                    + " lets keys of the backup take the place of those that are there")
+                "the cluster is not empty (found key \(key)); nothing was written; use"
+                    + " --overwrite to replace existing keys")
         }
     }
 }
 
-/// One restore: many writes on their way, progress and a summary.
+/// One run of `restore`: writes a backup's records concurrently, shows progress and prints a
+/// summary.
 private struct RestoreRun {
     private static let mostKeys = 256
     private static let mostBytes = 8 << 20
@@ -68,18 +69,18 @@ private struct RestoreRun {
         console.errors.write(progress.erasure)
         let lost = manifest.keys - progress.files - expired
         if let first = refused.first {
-            console.say("grepvine: \(BenchReport.grouped(refused.count)) keys: \(first)")
+            console.say("grepvine: failed to write \(BenchReport.grouped(refused.count)) keys: \(first)")
         }
         if lost > refused.count {
             let (count, all) = (lost - refused.count, manifest.keys)
             console.say(
-                "grepvine: damaged in the backup: \(BenchReport.grouped(count)) of"
-                    + " \(BenchReport.grouped(all)) keys")
+                "grepvine: \(BenchReport.grouped(count)) of \(BenchReport.grouped(all))"
+                    + " keys are corrupt in the backup")
         }
         console.output.write(
             "restored \(BenchReport.grouped(progress.files)) keys"
-                + " (\(ByteText.approximate(progress.bytes))), \(BenchReport.grouped(expired)) have"
-                + " expired, \(BenchReport.grouped(lost)) are missing\n")
+                + " (\(ByteText.approximate(progress.bytes))), \(BenchReport.grouped(expired))"
+                + " expired, \(BenchReport.grouped(lost)) missing\n")
         return lost == 0 ? .success : .partial
     }
 
@@ -118,7 +119,8 @@ private struct RestoreRun {
         }
     }
 
-    /// When no node answers, nothing else will arrive either.
+    /// Counts a failed write. Throws if no node is reachable, since the remaining writes would fail
+    /// too.
     private mutating func note(_ failure: Failure) throws {
         let stop = cluster.explained(failure)
         guard stop.code != .unreachable else { throw stop }
@@ -129,7 +131,8 @@ private struct RestoreRun {
 extension Client {
     fileprivate func failure(writing record: Record, at level: Consistency?) async -> Failure? {
         do throws(Failure) {
-            // A long collection is written as nodes keep it: its pieces first.
+            // A large collection is written as nodes store it: its chunks first, then the record
+            // that refers to them.
             let now = Version(
                 clock: HybridClock(SystemClock.wall()), origin: UInt64.random(in: .min ... .max))
             let list = LongList.folded(

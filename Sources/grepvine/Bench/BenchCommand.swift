@@ -2,17 +2,18 @@ import GrepvineDistCore
 
 extension Command {
     static let bench = Command(
-        "bench", summary: "Measure how fast a server or a cluster answers.",
+        "bench", summary: "Benchmark the throughput and latency of a server or cluster.",
         details: [
-            "With --resp it measures anything that speaks the Redis protocol. Several servers take "
-                + "turns, round by round, so that whatever else the machine does hits all of them, "
-                + "and are compared with the first. Latency is the time from sending a batch to "
-                + "each of its replies, or with --rate from when each operation was due. The "
-                + "processor time of the server says more than the rate when client and server "
-                + "share cores.",
-            "Without --resp it measures a cluster through the client: with everything going to the "
-                + "first --server, and with each key going to its owner.",
-            "Exit code 1 means that some reply was an error, a miss or another key's value.",
+            "With --resp, benchmarks any server that speaks the Redis protocol. Several"
+                + " servers are measured in alternating rounds, so that background load affects"
+                + " them equally, and are compared with the first. Latency is measured from"
+                + " sending a batch to each of its replies, or with --rate from each"
+                + " operation's scheduled time. When client and server share cores, the"
+                + " server's CPU time is more meaningful than throughput.",
+            "Without --resp, benchmarks a cluster through the Swift client in two modes:"
+                + " proxy (all requests go to the first --server) and direct (each request goes"
+                + " to the key's owners).",
+            "Exit code 1 means that a reply was an error, a miss or the wrong value.",
         ]
     ) { invocation in
         if !invocation.values.texts("grep").isEmpty { return try await GrepBench(invocation).run() }

@@ -1,14 +1,14 @@
 import Glibc
 import GrepvineTransport
 
-/// One connection of the load generator: at most one batch is on its way at a time.
+/// One connection of the load generator, with at most one batch of commands in flight.
 final class BenchConnection {
-    /// Set by the generator: the poller was asked about writability.
+    /// Whether the generator has registered the socket for write events.
     var isWatchedForWriting = false
     private let connection: Connection
     private var batch = CommandBatch(.get, capacity: 1, valueSize: 0)
     private var scanner = ReplyScanner(.get, valueSize: 0)
-    /// When each operation of the batch was due.
+    /// The scheduled send time of each operation in the batch, in monotonic nanoseconds.
     private var due: [Int64] = []
     private var answered = 0
 
@@ -18,19 +18,19 @@ final class BenchConnection {
 
     var descriptor: Int32 { connection.descriptor }
 
-    /// Replies are due.
+    /// Whether replies are outstanding.
     var isBusy: Bool { answered < due.count }
 
-    /// Commands wait for the server to read.
+    /// Whether commands are still buffered because the socket is not writable.
     var isBlocked: Bool { !connection.output.isEmpty }
 
-    /// More replies may be waiting than one read took.
+    /// Whether the socket may hold more replies than the last read returned.
     var mayHoldMore: Bool { connection.mayHoldMore }
 
     func finishConnecting() throws { try connection.finishConnecting() }
 
     func prepare(_ plan: LoadGenerator.Plan) {
-        precondition(!isBusy, "a round begins while \(due.count - answered) replies are due")
+        precondition(!isBusy, "round started with \(due.count - answered) replies outstanding")
         batch = CommandBatch(
             plan.operation, capacity: plan.pipeline, valueSize: plan.valueSize)
         scanner = ReplyScanner(plan.operation, valueSize: plan.valueSize)
@@ -55,15 +55,15 @@ final class BenchConnection {
         switch connection.fill() {
         case .read: try count(at: now, into: &round)
         case .wouldBlock, .full: break
-        case .closed: throw Stop("the server closed a connection", .unreachable)
+        case .closed: throw Stop("connection closed by the server", .unreachable)
         case .failed(let code):
-            throw Stop("a connection failed: \(String(cString: strerror(code)))", .unreachable)
+            throw Stop("connection failed: \(String(cString: strerror(code)))", .unreachable)
         }
     }
 
     private func flush() throws {
         if case .failed(let code) = connection.flush() {
-            throw Stop("a connection failed: \(String(cString: strerror(code)))", .unreachable)
+            throw Stop("connection failed: \(String(cString: strerror(code)))", .unreachable)
         }
     }
 
@@ -75,9 +75,9 @@ final class BenchConnection {
             let length: Int
             switch scanner.reply(in: rest) {
             case .incomplete: break scan
-            case .broken: throw Stop("the server sent what is no reply")
+            case .broken: throw Stop("the server sent a malformed reply")
             case .good(let size):
-                // One reply of each batch is compared with the key that it must begin with.
+                // Spot check: the first value of each batch must begin with its key.
                 if answered == 0, !isTrue(rest) { round.wrong += 1 }
                 length = size
             case .miss(let size):

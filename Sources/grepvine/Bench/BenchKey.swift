@@ -1,17 +1,17 @@
 import GrepvineDistCore
 
-/// The key space of a measurement: `count` different keys of 16 hexadecimal digits, scattered so
-/// that neighbours in number are not neighbours in name. The same in every run.
+/// Generates benchmark keys: 16 hexadecimal digits derived from a key number. Consecutive numbers
+/// give unrelated keys, and every run uses the same keys.
 struct BenchKey {
     static let length = 16
 
-    /// Two digits for each byte, in the order in which they lie in memory.
+    /// The two hexadecimal digits of each byte value, packed in memory order.
     private static let digitPairs: [UInt16] = (0..<256).map { byte in
         let digits = Array("0123456789abcdef".utf8)
         return UInt16(digits[byte & 15]) << 8 | UInt16(digits[byte >> 4])
     }
 
-    /// Writes the key with this number, 16 bytes, to `place`.
+    /// Writes the 16 bytes of key `number` to `destination`.
     static func write(_ number: Int, to place: UnsafeMutableRawPointer) {
         let name = scatter(UInt64(number))
         digitPairs.withUnsafeBufferPointer { pairs in
@@ -29,31 +29,31 @@ struct BenchKey {
         return Key(bytes)
     }
 
-    /// One to one, so that different numbers stay different.
+    /// Mixes the bits of `number`. The mapping is a bijection, so keys never collide.
     private static func scatter(_ number: UInt64) -> UInt64 {
         var generator = SeededGenerator(seed: number)
         return generator.next()
     }
 }
 
-/// Which keys come next.
+/// Yields the numbers of the keys that a benchmark accesses, at random or in order.
 struct KeySequence {
     private let count: Int
     private var generator: SeededGenerator
     /// Nil when the keys are drawn at random.
     private var position: Int?
 
-    /// Uniform draws from `count` keys, for ever.
+    /// An endless sequence of uniform random draws from `count` keys.
     static func uniform(over count: Int, seed: UInt64) -> KeySequence {
         KeySequence(count: count, generator: SeededGenerator(seed: seed), position: nil)
     }
 
-    /// Each of `count` keys once.
+    /// A sequence that yields each of `count` keys once.
     static func each(of count: Int) -> KeySequence {
         KeySequence(count: count, generator: SeededGenerator(seed: 0), position: 0)
     }
 
-    /// How many are left; no end for draws.
+    /// The number of keys left; `Int.max` for random draws.
     var remaining: Int { position.map { count - $0 } ?? .max }
 
     mutating func next() -> Int {

@@ -1,11 +1,11 @@
 import GrepvineTransport
 
-/// One line of a measurement: what was asked for and the median of its rounds.
+/// The result of one benchmark case: its operation, pipeline depth and median round.
 struct BenchResult: Sendable {
     var operation: BenchOperation
     var pipeline: Int
     var round: BenchRound
-    /// Lowest and highest rate of the rounds.
+    /// The lowest and highest throughput of any round, in operations per second.
     var slowest: Double
     var fastest: Double
 
@@ -16,24 +16,24 @@ struct BenchResult: Sendable {
         let rates = rounds.map(\.operationsPerSecond)
         slowest = rates.min() ?? 0
         fastest = rates.max() ?? 0
-        // A wrong answer in any round counts, whichever round is the median.
+        // Bad replies are summed over all rounds, not taken from the median round alone.
         round.errors = rounds.reduce(0) { $0 + $1.errors }
         round.misses = rounds.reduce(0) { $0 + $1.misses }
         round.wrong = rounds.reduce(0) { $0 + $1.wrong }
     }
 
-    /// Nanoseconds of server processor time for one operation.
+    /// Server CPU time per operation, in nanoseconds.
     var serverTimePerOperation: Double? {
         round.serverTime.map { Double($0) / Double(max(1, round.operations)) }
     }
 
-    /// Share of one core, 1 when it never rested.
+    /// Server CPU utilisation, where 1 is one fully used core.
     var serverLoad: Double? { round.serverTime.map { Double($0) / Double(max(1, round.elapsed)) } }
 
-    /// No reply was an error, a miss or another key's value.
+    /// True if no reply was an error, a miss or the wrong value.
     var isTrue: Bool { round.errors + round.misses + round.wrong == 0 }
 
-    /// How many times as many operations in the same time.
+    /// Returns this result's throughput divided by that of `other`.
     func ratio(to other: BenchResult) -> Double {
         round.operationsPerSecond / max(1, other.round.operationsPerSecond)
     }
@@ -41,7 +41,7 @@ struct BenchResult: Sendable {
     var clientLoad: Double { Double(round.clientTime) / Double(max(1, round.elapsed)) }
 }
 
-/// Results as a table for people or JSON for programs.
+/// Formats benchmark results as a table or JSON.
 enum BenchReport {
     static let columns = [
         "test", "pipeline", "ops/s", "p50 µs", "p95 µs", "p99 µs", "p99.9 µs",
@@ -77,7 +77,7 @@ enum BenchReport {
         for (name, share) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
             json.member("\(name)Nanoseconds", round.latencies.quantile(share))
         }
-        json.member("maximumNanoseconds", round.latencies.maximum)
+        json.member("maxNanoseconds", round.latencies.maximum)
         if let time = result.serverTimePerOperation {
             json.member("serverNanosecondsPerOperation", time)
         }
@@ -87,13 +87,13 @@ enum BenchReport {
         json.member("wrong", round.wrong)
     }
 
-    /// One decimal below a hundred, none above.
+    /// Formats nanoseconds as microseconds, with one decimal below 100.
     static func micros(_ nanoseconds: Int64) -> String {
         let tenths = (nanoseconds + 50) / 100
         return tenths < 1000 ? "\(tenths / 10).\(tenths % 10)" : grouped(Int(tenths / 10))
     }
 
-    /// Thousands apart: 1,234,567.
+    /// Formats a number with thousands separators: 1,234,567.
     static func grouped(_ number: Int) -> String {
         let digits = String(number.magnitude)
         var text = number < 0 ? "-" : ""
@@ -104,7 +104,7 @@ enum BenchReport {
         return text
     }
 
-    /// 1.07
+    /// Formats a number with two decimals: 1.07.
     static func hundredths(_ number: Double) -> String {
         let whole = Int((number * 100).rounded())
         return "\(whole / 100)." + String(String(whole % 100 + 100).suffix(2))

@@ -1,18 +1,18 @@
-/// What one round of load brought.
+/// The latencies, CPU times and error counts measured in one benchmark round.
 struct BenchRound: Sendable {
     /// One entry per reply.
     var latencies = LatencyHistogram()
     /// Nanoseconds from the first command to the last reply.
     var elapsed: Int64 = 0
-    /// Processor nanoseconds of the generator's own thread.
+    /// CPU time of the load generator's thread, in nanoseconds.
     var clientTime: Int64 = 0
-    /// Processor nanoseconds of the server; nil when nobody said which process it is.
+    /// CPU time of the server, in nanoseconds; nil without `--server-pid`.
     var serverTime: Int64?
-    /// Replies that say that the key is not there.
+    /// The number of "no such key" replies.
     var misses = 0
-    /// Error replies and values of the wrong length.
+    /// The number of error replies and values of the wrong length.
     var errors = 0
-    /// Checked values that were another key's.
+    /// The number of checked values that did not belong to the requested key.
     var wrong = 0
     private(set) var firstError: String?
 
@@ -22,7 +22,7 @@ struct BenchRound: Sendable {
         elapsed > 0 ? Double(operations) * 1e9 / Double(elapsed) : 0
     }
 
-    /// Counts a reply that should not be, and keeps the first for people to see.
+    /// Counts an unexpected reply and keeps the first one for the report.
     mutating func note(_ reply: UnsafeRawBufferPointer) {
         note(firstError ?? String(decoding: reply.prefix(120), as: UTF8.self).trimmed)
     }
@@ -32,7 +32,7 @@ struct BenchRound: Sendable {
         if firstError == nil { firstError = error }
     }
 
-    /// Adds what another lane of the same round brought.
+    /// Adds the measurements of another concurrent task of the same round.
     mutating func merge(_ other: BenchRound) {
         latencies.merge(other.latencies)
         misses += other.misses
@@ -41,7 +41,7 @@ struct BenchRound: Sendable {
         firstError = firstError ?? other.firstError
     }
 
-    /// The round with the middle rate. There is at least one.
+    /// Returns the round with the median throughput. `rounds` must not be empty.
     static func median(of rounds: [BenchRound]) -> BenchRound {
         let sorted = rounds.sorted { $0.operationsPerSecond < $1.operationsPerSecond }
         return sorted[sorted.count / 2]

@@ -2,9 +2,11 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Measures a cluster through the client: everything to one node, or each key to its owner.
-/// The modes take turns, round by round, so that whatever else the machine does hits both.
+/// Benchmarks a cluster through the Swift client, with requests proxied by one node or sent
+/// directly to each key's owners. The modes alternate each round, so that background load affects
+/// both equally.
 struct ClusterBench {
+    /// How requests are routed: all through one node, or directly to the key's owners.
     enum Mode: String, CaseIterable, Sendable {
         case proxy
         case direct
@@ -21,7 +23,7 @@ struct ClusterBench {
         values = invocation.values
         for flag in ["rate", "pipeline", "server-pid"] {
             if case .flag = values[flag]?.origin {
-                throw Stop("--\(flag) measures one server: it needs --resp")
+                throw Stop("--\(flag) requires --resp")
             }
         }
         access = invocation.cluster
@@ -70,26 +72,26 @@ struct ClusterBench {
             return console.output.write(ClusterReport.json(results))
         }
         console.say(
-            "\(values.integer("clients")) calls at once, \(BenchReport.grouped(workload.keys)) "
-                + "keys, values of \(workload.size) bytes, level "
-                + "\(workload.level?.rawValue ?? "of the node"), median of "
-                + "\(values.integer("rounds")) × \(values.integer("seconds")) s")
+            "\(values.integer("clients")) concurrent requests,"
+                + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
+                + " consistency \(workload.level?.rawValue ?? "default"), median of"
+                + " \(values.integer("rounds")) × \(values.integer("seconds")) s")
         console.output.write(ClusterReport.table(results))
     }
 }
 
-/// One line of a cluster's measurement.
+/// The result of a cluster benchmark for one operation and routing mode.
 struct ClusterResult: Sendable {
     var mode: ClusterBench.Mode
     var result: BenchResult
 }
 
-/// The calls of one measurement.
+/// The GET and SET requests that a cluster benchmark sends.
 struct ClusterWorkload: Sendable {
     let keys: Int
     let size: Int
     let level: Consistency?
-    /// Calls under way at once.
+    /// The number of concurrent requests.
     let clients: Int
 
     /// Sets every key once.
@@ -108,11 +110,11 @@ struct ClusterWorkload: Sendable {
         }
     }
 
-    /// Calls for some time, each lane one after another.
+    /// Runs one round: `clients` tasks each send requests back to back for `duration`.
     func round(
         _ operation: BenchOperation, _ client: Client, for duration: Duration, seed: UInt64
     ) async throws -> BenchRound {
-        // The first calls find the cluster and connect: that is not what is measured.
+        // Warm up, so that topology discovery and connection setup are not measured.
         for number in 0..<min(keys, 64) { _ = try await client.get(BenchKey.key(number)) }
         let start = ProcessFacts.monotonicNanoseconds
         let end = start + duration.wholeNanoseconds
@@ -156,7 +158,8 @@ struct ClusterWorkload: Sendable {
         return round
     }
 
-    /// Begins with its key, as the values that `bench --resp` writes do.
+    /// Returns the value to store under `key`. It begins with the key if that fits, as in `bench
+    /// --resp`.
     private func value(of key: Key) -> [UInt8] {
         guard size >= BenchKey.length else {
             return Array(repeating: UInt8(ascii: "v"), count: size)
@@ -166,10 +169,10 @@ struct ClusterWorkload: Sendable {
     }
 }
 
-/// Both modes side by side.
+/// Formats cluster benchmark results, comparing proxy and direct routing.
 enum ClusterReport {
     private static let columns = [
-        "test", "mode", "ops/s", "p50 µs", "p95 µs", "p99 µs", "max µs", "p95 against proxy",
+        "test", "mode", "ops/s", "p50 µs", "p95 µs", "p99 µs", "max µs", "p95 vs proxy",
         "misses", "errors", "wrong",
     ]
 
@@ -191,7 +194,7 @@ enum ClusterReport {
         ]
     }
 
-    /// How much lower or higher the 95th percentile is than through one node.
+    /// Returns the change in p95 latency of direct routing relative to proxy routing, in percent.
     private static func change(_ line: ClusterResult, among all: [ClusterResult]) -> String? {
         guard line.mode == .direct,
             let proxy = all.first(where: {

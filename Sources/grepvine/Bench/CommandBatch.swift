@@ -1,11 +1,11 @@
-/// What one command does.
+/// The command that a benchmark sends.
 enum BenchOperation: String, Sendable {
     case get
     case set
 }
 
-/// Room for a pipeline of equal commands in the Redis protocol, encoded once: between two batches
-/// only the keys are written over. A value begins with its key, so that a reply can be checked.
+/// A buffer of pre-encoded RESP commands for one pipeline; only the keys are overwritten between
+/// batches. Each value begins with its key, so that replies can be verified.
 final class CommandBatch {
     let operation: BenchOperation
     let capacity: Int
@@ -38,10 +38,10 @@ final class CommandBatch {
 
     deinit { bytes.deallocate() }
 
-    /// The first `count` commands, for the next keys of the sequence. The bytes are this batch's
-    /// own: they live as long as it does and change with the next fill.
+    /// Writes the next `count` keys into the buffer and returns those commands. The bytes belong to
+    /// the batch and are valid until the next fill.
     func fill(_ count: Int, from keys: inout KeySequence) -> UnsafeRawBufferPointer {
-        precondition(count <= capacity, "\(count) commands in a batch of \(capacity)")
+        precondition(count <= capacity, "\(count) commands exceed the batch capacity of \(capacity)")
         for slot in 0..<count {
             let place = bytes.baseAddress! + slot * size
             BenchKey.write(keys.next(), to: place + keyOffset)
@@ -53,7 +53,7 @@ final class CommandBatch {
         return UnsafeRawBufferPointer(rebasing: bytes[..<(count * size)])
     }
 
-    /// The key of a command that was filled in, valid until the next fill.
+    /// Returns the key of the command in `slot`, valid until the next fill.
     func key(of slot: Int) -> UnsafeRawBufferPointer {
         let start = slot * size + keyOffset
         return UnsafeRawBufferPointer(rebasing: bytes[start..<start + BenchKey.length])

@@ -1,15 +1,15 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Measures greps through the client, one after the other on one connection: all lines counted,
-/// and the first hundred lines in the order of keys.
+/// Benchmarks grep through the Swift client, one query at a time. Each pattern is measured twice:
+/// counting all matching lines, and fetching the first 100 lines in key order.
 struct GrepBench {
     private let access: ClusterAccess
     private let console: Console
     private let patterns: [String]
     private let longest: Duration
 
-    /// Runs of one pattern at most, and at least.
+    /// Bounds on the number of runs per query.
     private static let most = 200
     private static let least = 5
 
@@ -20,12 +20,12 @@ struct GrepBench {
         longest = .seconds(invocation.values.integer("seconds"))
     }
 
-    /// What the runs of one query came to.
+    /// The measurements from all runs of one query.
     private struct Result {
         var lines = 0
         var documents = 0
         var latency = LatencyHistogram()
-        /// Latency of the searches alone, on the node that took longest.
+        /// The time that the slowest node spent searching, without coordination and transfer.
         var search = LatencyHistogram()
         var summary = GrepSummary()
     }

@@ -1,7 +1,8 @@
-/// Latencies in nanoseconds, counted in buckets that are at most 1/128 of their value wide: any
-/// percentile is right to 0.8 %, from 1 ns to centuries, in 58 KB and without allocating.
+/// A log-linear histogram of latencies in nanoseconds. A bucket is at most 1/128 of its value wide,
+/// so percentiles are accurate to 0.8 % from 1 ns to centuries. It takes 58 KB, and recording does
+/// not allocate.
 struct LatencyHistogram: Sendable {
-    /// Buckets per power of two, as a power of two.
+    /// The base-2 logarithm of the number of buckets per power of two.
     private static let precision = 7
     private static let linear = 1 << precision
 
@@ -10,7 +11,7 @@ struct LatencyHistogram: Sendable {
     private(set) var count: UInt64 = 0
     private(set) var maximum: Int64 = 0
 
-    /// Negative times, which a clock that never goes back does not make, count as 0.
+    /// Records a latency. Negative values, which a monotonic clock never produces, count as 0.
     mutating func record(_ nanoseconds: Int64, times: Int = 1) {
         let value = max(0, nanoseconds)
         counts[Self.bucket(of: value)] += UInt64(times)
@@ -24,7 +25,7 @@ struct LatencyHistogram: Sendable {
         maximum = max(maximum, other.maximum)
     }
 
-    /// The latency that this share of all was at most; 0 when nothing was recorded.
+    /// Returns the latency at quantile `fraction` (0 to 1), or 0 if nothing was recorded.
     func quantile(_ share: Double) -> Int64 {
         guard count > 0 else { return 0 }
         let rank = max(1, UInt64((share * Double(count)).rounded(.up)))

@@ -2,26 +2,27 @@ import CLinux
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Offers commands over many connections from one thread and counts the replies: epoll, commands
-/// encoded ahead, one read and one write per batch, so that the server is what is measured.
+/// Sends commands over many connections from one thread and counts the replies. It uses epoll,
+/// pre-encoded commands and one read and write per batch, so that the server is the bottleneck.
 struct LoadGenerator: ~Copyable {
-    /// How one round is driven.
+    /// The parameters of one benchmark round.
     struct Plan {
         var operation: BenchOperation
         var pipeline: Int
         var valueSize: Int
-        /// Operations a second to offer; nil waits for replies before it offers more.
+        /// Target operations per second; nil sends each batch as soon as the previous one
+        /// completes.
         var rate: Int?
-        /// Ends when this has passed or the keys have run out.
+        /// The round ends after this time, or when the keys run out.
         var duration: Duration?
     }
 
     private let connections: [BenchConnection]
     private let poller: Poller
-    /// Longest silence of the server while replies are due.
+    /// The maximum wait for an outstanding reply or a connection, in nanoseconds.
     private let patience: Int64
 
-    /// Connects to a server, and returns once every connection is made.
+    /// Opens `count` connections to a server and returns once all are established.
     static func connected(
         to address: Address, connections count: Int, patience: Duration
     ) throws -> LoadGenerator {
@@ -50,7 +51,7 @@ struct LoadGenerator: ~Copyable {
         var waiting = connections.count
         while waiting > 0 {
             let ready = try poller.wait(timeout: .nanoseconds(patience))
-            guard ready > 0 else { throw Stop("\(address) does not answer", .unreachable) }
+            guard ready > 0 else { throw Stop("timed out connecting to \(address)", .unreachable) }
             for event in 0..<ready {
                 let token = poller[event].token
                 let connection = connections[Int(token)]
@@ -66,12 +67,12 @@ struct LoadGenerator: ~Copyable {
         }
     }
 
-    /// One round. Keys come from `keys`, which it advances.
+    /// Runs one round, consuming keys from `keys`.
     borrowing func run(_ plan: Plan, keys: inout KeySequence) throws -> BenchRound {
         var round = BenchRound()
         let pace = Pace(plan, start: ProcessFacts.monotonicNanoseconds)
         for connection in connections { connection.prepare(plan) }
-        // Not to measure how long it waits itself while others are busy.
+        // A short time slice keeps this thread's own scheduling delay out of the measured latency.
         grepvine_shorten_time_slice()
         let ownTime = ProcessorTime.ofThisThread
         var issued = 0
@@ -96,7 +97,7 @@ struct LoadGenerator: ~Copyable {
             now = ProcessFacts.monotonicNanoseconds
             if ready > 0 { lastReply = now }
             guard isQuiet || now - lastReply < patience else {
-                throw Stop("the server has been silent for too long", .unreachable)
+                throw Stop("timed out waiting for a reply from the server", .unreachable)
             }
             for event in 0..<ready {
                 let index = Int(poller[event].token)
@@ -112,7 +113,7 @@ struct LoadGenerator: ~Copyable {
         return round
     }
 
-    /// Asks the poller for writability exactly while a connection has output pending.
+    /// Subscribes to write events only while the connection has pending output.
     private borrowing func watch(_ index: Int) throws {
         let connection = connections[index]
         guard connection.isBlocked != connection.isWatchedForWriting else { return }
@@ -120,7 +121,8 @@ struct LoadGenerator: ~Copyable {
         try ask(index)
     }
 
-    /// Says what to watch for, once more: what is ready already is reported again.
+    /// Re-arms the edge-triggered registration, so that the poller reports existing readiness
+    /// again.
     private borrowing func ask(_ index: Int) throws {
         let connection = connections[index]
         try poller.modify(
@@ -129,7 +131,7 @@ struct LoadGenerator: ~Copyable {
     }
 }
 
-/// The connections that wait for work, longest first, so that all of them take turns.
+/// A FIFO ring buffer of the indexes of idle connections, so that all connections get equal use.
 private struct Ring {
     private var slots: [Int]
     private var head = 0
@@ -154,7 +156,7 @@ private struct Ring {
     }
 }
 
-/// When operations are due.
+/// Computes when each operation of a round is due to be sent, and when the round ends.
 private struct Pace {
     let start: Int64
     private let end: Int64?
@@ -168,20 +170,20 @@ private struct Pace {
 
     func isOver(at now: Int64) -> Bool { end.map { now >= $0 } ?? false }
 
-    /// How many operations should have been sent by now.
+    /// Returns the number of operations that should have been sent by `now`.
     func due(at now: Int64) -> Int {
         guard let rate else { return .max }
         return Int(Double(now - start) * Double(rate) / 1e9)
     }
 
-    /// With a rate, latency counts from when the operation was due, not from when a slow server
-    /// let it be sent: waiting in line is part of what a user sees.
+    /// Returns the time from which an operation's latency is measured. With a fixed rate this is
+    /// its scheduled time, so queueing behind a slow server is included (no coordinated omission).
     func dueTime(of operation: Int, now: Int64) -> Int64 {
         guard let rate else { return now }
         return start + Int64(Double(operation) * 1e9 / Double(rate))
     }
 
-    /// Until the next operation is due.
+    /// Returns the poll timeout: the time until the next operation is due or the round ends.
     func wait(at now: Int64, issued: Int, canSend: Bool) -> Duration {
         let rest = end.map { max(0, $0 - now) } ?? 100_000_000
         guard rate != nil, canSend else { return .nanoseconds(max(1_000_000, rest)) }

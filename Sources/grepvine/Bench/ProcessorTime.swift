@@ -1,9 +1,9 @@
 import Glibc
 
-/// Processor time that processes have used, as the scheduler counts it.
+/// Reads the CPU time that the scheduler has accounted to a process or thread.
 enum ProcessorTime {
-    /// Nanoseconds of all threads of a process that are alive; nil when there is no such process
-    /// or the system does not say.
+    /// Returns the CPU time of all live threads of a process in nanoseconds, or nil if `/proc` has
+    /// no entry for it.
     static func used(by process: Int) -> Int64? {
         let folder = "/proc/\(process)/task"
         guard let directory = opendir(folder) else { return nil }
@@ -19,14 +19,14 @@ enum ProcessorTime {
         return total
     }
 
-    /// Nanoseconds of this thread.
+    /// The CPU time of the calling thread, in nanoseconds.
     static var ofThisThread: Int64 {
         var time = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
         return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
     }
 
-    /// The first number of the file; nil for a thread that just ended.
+    /// Returns the first field of a `schedstat` file, or nil if the thread has exited.
     private static func threadTime(_ path: String) -> Int64? {
         guard case .success(let bytes) = FileBytes.read(Array(path.utf8), limit: 4096) else {
             return nil

@@ -1,8 +1,9 @@
 import Glibc
 
-/// Tells the replies of one kind of command apart, as cheaply as can be: the expected reply is
-/// known to the byte but for the value.
+/// Splits and classifies the RESP replies to one kind of benchmark command. It avoids full parsing,
+/// because every byte of the expected reply except the value is known in advance.
 struct ReplyScanner {
+    /// The classification of one reply, with its length in bytes if it is complete.
     enum Reply: Hashable {
         /// The expected reply, of this many bytes.
         case good(Int)
@@ -10,20 +11,20 @@ struct ReplyScanner {
         case miss(Int)
         /// An error reply, or a value of another length.
         case bad(Int)
-        /// More bytes must come first.
+        /// The reply has not been fully received.
         case incomplete
-        /// Not a reply at all.
+        /// The bytes are not a valid reply.
         case broken
     }
 
-    /// What a good reply begins with.
+    /// The bytes that the expected reply begins with.
     private let head: [UInt8]
-    /// The total length of a good reply.
+    /// The total length of the expected reply.
     private let length: Int
-    /// Where the value lies in a good reply; nil when there is none to check.
+    /// The offset of the value in the expected reply; nil if there is no value to check.
     let valueOffset: Int?
 
-    /// Longest line of an error.
+    /// The maximum length of a single-line reply, such as an error.
     private static let longestLine = 64 << 10
 
     init(_ operation: BenchOperation, valueSize: Int) {
@@ -32,7 +33,7 @@ struct ReplyScanner {
         valueOffset = operation == .get && valueSize >= BenchKey.length ? head.count : nil
     }
 
-    /// The reply that the bytes begin with.
+    /// Classifies the reply at the start of `bytes`.
     func reply(in bytes: UnsafeRawBufferPointer) -> Reply {
         if bytes.count >= length, memcmp(bytes.baseAddress!, head, head.count) == 0 {
             let hasEnd = bytes[length - 2] == 0x0d && bytes[length - 1] == 0x0a

@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Measures servers over the Redis protocol. They take turns, round by round.
+/// Benchmarks one or more servers over the Redis protocol, in alternating rounds.
 struct ServerBench {
-    /// One of them, and the connections to it.
+    /// A server under test and the load generator connected to it.
     private final class Target {
         let address: Address
         let process: Int?
@@ -11,7 +11,7 @@ struct ServerBench {
 
         init(_ address: Address, process: Int?, _ values: Values) throws {
             if let process, ProcessorTime.used(by: process) == nil {
-                throw Stop("--server-pid: there is no process \(process) to read the time of")
+                throw Stop("--server-pid: cannot read the CPU time of process \(process)")
             }
             self.address = address
             self.process = process
@@ -58,22 +58,22 @@ struct ServerBench {
         let processes = values.integers("server-pid")
         guard processes.isEmpty || processes.count == addresses.count else {
             throw Stop(
-                "--server-pid names \(processes.count) processes, "
-                    + "--resp \(addresses.count) servers")
+                "--server-pid lists \(processes.count) processes, but --resp lists"
+                    + " \(addresses.count) servers")
         }
         return try addresses.enumerated().map { index, address in
             try Target(address, process: processes.isEmpty ? nil : processes[index], values)
         }
     }
 
-    /// Sets every key once, so that reads find what they ask for.
+    /// Sets every key once, so that reads do not miss.
     private func load(_ target: Target) throws {
         var all = KeySequence.each(of: keys)
         let plan = LoadGenerator.Plan(
             operation: .set, pipeline: 64, valueSize: values.integer("size"))
         let round = try target.run(plan, &all)
         guard round.errors == 0 else {
-            throw Stop("\(target.address) refuses writes: \(round.firstError ?? "")")
+            throw Stop("\(target.address) rejected a write: \(round.firstError ?? "")")
         }
         console.say(
             "loaded \(BenchReport.grouped(keys)) keys into \(target.address) in "
@@ -97,7 +97,7 @@ struct ServerBench {
         }
         return targets.enumerated().map { index, target in
             if let error = rounds[index].lazy.compactMap(\.firstError).first {
-                console.say("first error reply of \(target.address): \(error)")
+                console.say("first error reply from \(target.address): \(error)")
             }
             let result = BenchResult(operation, pipeline: pipeline, rounds[index])
             return ServerResult(address: target.address, result: result)
@@ -108,23 +108,24 @@ struct ServerBench {
         guard !values.toggle("json") else {
             return console.output.write(ServerResult.json(groups))
         }
-        let rate = values.optionalInteger("rate").map { "\(BenchReport.grouped($0)) a second" }
+        let rate = values.optionalInteger("rate").map { "\(BenchReport.grouped($0)) ops/s" }
         let addresses = values.addresses("resp").map { "\($0)" }.joined(separator: " and ")
         console.say(
-            "\(addresses), \(values.integer("clients")) connections, "
-                + "\(BenchReport.grouped(keys)) keys, values of \(values.integer("size")) bytes, "
-                + "\(rate ?? "as many as it answers"), median of "
-                + "\(values.integer("rounds")) × \(values.integer("seconds")) s")
+            "\(addresses), \(values.integer("clients")) connections,"
+                + " \(BenchReport.grouped(keys)) keys, \(values.integer("size"))-byte values,"
+                + " \(rate ?? "no rate limit"), median of \(values.integer("rounds")) ×"
+                + " \(values.integer("seconds")) s")
         console.output.write(ServerResult.table(groups))
     }
 }
 
-/// One line of the comparison.
+/// The result of one benchmark case on one server.
 private struct ServerResult {
     let address: Address
     let result: BenchResult
 
-    /// Each group is one measurement of all servers; the first is what the others are held against.
+    /// Formats results as a table. Each group is one case on all servers, and its first server is
+    /// the baseline.
     static func table(_ groups: [[ServerResult]]) -> String {
         guard groups.contains(where: { $0.count > 1 }) else {
             return BenchReport.table(groups.joined().map(\.result))

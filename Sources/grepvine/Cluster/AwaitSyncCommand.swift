@@ -5,11 +5,13 @@ import GrepvineTransport
 extension Command {
     static let awaitSync = Command(
         "await-sync",
-        summary: "Wait until everything written before is on all of its owners.",
+        summary: "Wait until all earlier writes have reached all of their replicas.",
         details: [
-            "Nodes hand over what others missed and compare their replicas by themselves all the "
-                + "time; this hastens it and waits, also for owners that are away.",
-            "The exit code is 1 when the time was not enough; what is missing is said then.",
+            "Hinted handoff and anti-entropy repair always run in the background. This"
+                + " command starts them immediately and waits until they finish, even if a"
+                + " replica is down.",
+            "Exit code 1 means that --timeout expired; the output shows what is still out"
+                + " of sync.",
         ]
     ) { invocation in
         let values = invocation.values
@@ -22,11 +24,12 @@ extension Command {
     }
 }
 
-/// Nodes that are asked until what they held at the start is known to be on all owners.
+/// Polls all members until the data that each held at the start is known to be on all replicas.
 private struct SyncWait {
+    /// The synchronisation state that one member last reported.
     private struct Node {
         let name: String
-        /// Nil when it gave no answer.
+        /// Nil if the member did not reply.
         let report: RepairReport?
         let isInSync: Bool
     }
@@ -35,10 +38,10 @@ private struct SyncWait {
     private let console: Console
     private let limit: Duration
     private let began = ContinuousClock.now
-    /// The last answer of each node.
+    /// The latest state of each member.
     private var nodes: [Node] = []
     private var line = ChangingLine()
-    /// Names of nodes that are near and do not belong to the cluster.
+    /// Names of live nodes that are visible in gossip but are not cluster members.
     private var strays: [String]?
 
     init(_ client: Client, _ console: Console, limit: Duration) {
@@ -47,7 +50,7 @@ private struct SyncWait {
         self.limit = limit
     }
 
-    /// False when the time was not enough.
+    /// Polls until all members are in sync. Returns false on timeout.
     mutating func run() async throws -> Bool {
         while true {
             try await ask()
@@ -60,7 +63,8 @@ private struct SyncWait {
 
     private var elapsed: Duration { began.duration(to: .now) }
 
-    /// Everybody compares once more, unless it is proven already.
+    /// Fetches each member's repair report, and starts anti-entropy on those not yet known to be in
+    /// sync.
     private mutating func ask() async throws {
         var answers: [Node] = []
         let roll = try await Roll.call(client)
@@ -71,7 +75,8 @@ private struct SyncWait {
         for member in roll.members {
             let wasInSync = nodes.first { $0.name == member.name }?.isInSync ?? false
             let request = RepairRequest(starts: !wasInSync)
-            // The age counts from the answer, which comes later than this.
+            // The reported age is relative to the reply, which is later than this, so the check is
+            // conservative.
             let asked = elapsed
             let report = try? await client.repair(request, of: member.address)
             let isProven = report?.oldestProof.map { $0 < asked } ?? false
@@ -88,11 +93,11 @@ private struct SyncWait {
     }
 
     private func state(of node: Node) -> String {
-        guard let report = node.report else { return "does not answer" }
+        guard let report = node.report else { return "not responding" }
         if node.isInSync { return "in sync" }
         var parts: [String] = []
         if report.unreachable > 0 {
-            parts.append("\(report.unreachable) partitions with an owner that is away")
+            parts.append("\(report.unreachable) partitions with an unreachable replica")
         }
         if report.recovering > 0 { parts.append("\(report.recovering) partitions recovering") }
         if report.hints > 0 { parts.append("\(report.hints) hints") }
@@ -110,12 +115,12 @@ private struct SyncWait {
                     json.member("inSync", node.isInSync)
                     json.member("state", state(of: node))
                 }
-                json.member("leftOut", strays ?? [])
+                json.member("nonMembers", strays ?? [])
             }
             console.output.write(line)
         } else if isDone {
             console.output.write(
-                "in sync: everything written before is on all of its owners\n")
+                "in sync: all earlier writes have reached all of their replicas\n")
         } else {
             console.output.write("not in sync after \(limit): \(progress)\n")
         }

@@ -2,19 +2,19 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The verbs about faults on purpose. Each goes to one node, which disturbs its own traffic with
-/// its peers, and prints what is at work then.
+/// The fault injection commands. Each goes to one node, which applies the faults to its own
+/// internode traffic, and prints the faults then active.
 extension Command {
     private static let scope =
-        "Only the node that is asked disturbs anything: what it sends to its peers and what comes"
-        + " from them, gossip and data alike. Clients are never disturbed. The node must have been"
-        + " started with --enable-chaos."
+        "Faults apply only at the node given by --server, to its gossip and data traffic"
+            + " with other nodes. Client traffic is never affected. The node must have been"
+            + " started with --enable-chaos."
 
     static let chaosSet = Command(
-        "chaos set", summary: "Lose, delay or double what a node exchanges with its peers.",
+        "chaos set", summary: "Drop, delay or duplicate messages between nodes.",
         details: [
-            "What was said before for the same peer and direction is forgotten. What is said for"
-                + " one peer goes before what is said for all.",
+            "The new rule replaces any earlier one for the same peer and direction. A"
+                + " rule for one peer takes precedence over a rule for all peers.",
             scope,
         ]
     ) { invocation in
@@ -25,16 +25,17 @@ extension Command {
         faults.delay = values.duration("delay")
         faults.jitter = values.duration("jitter")
         guard faults != .none else {
-            throw Stop("say what goes wrong: --drop, --delay, --jitter or --duplicate")
+            throw Stop("no fault given; use --drop, --delay, --jitter or --duplicate")
         }
         return try await invocation.set(faults)
     }
 
     static let chaosPartition = Command(
-        "chaos partition", summary: "Cut a node off from its peers, in one direction or both.",
+        "chaos partition", summary: "Simulate a network partition, in one direction or both.",
         details: [
-            "Nothing passes, what is sent is swallowed, and no connection is made. The other side"
-                + " is not told: to cut both ways off, it is enough to tell one of the two nodes.",
+            "All messages are silently dropped and no connections are established. The"
+                + " peer is not notified; running the command on one of two nodes is enough to"
+                + " block both directions.",
             scope,
         ]
     ) { invocation in
@@ -44,17 +45,17 @@ extension Command {
     }
 
     static let chaosShow = Command(
-        "chaos show", summary: "Print which faults are switched on, and how often each has struck.",
+        "chaos show", summary: "Show the active faults and how many messages they affected.",
         details: [scope]
     ) { invocation in
         try await invocation.ask(.show)
     }
 
     static let chaosHeal = Command(
-        "chaos heal", summary: "Let everything pass again, or everything of one peer.",
+        "chaos heal", summary: "Remove all injected faults, or those for one peer.",
         details: [
-            "What is held back still comes when it is due. Without --peer all is forgotten; with"
-                + " it, what was said for all peers stays.",
+            "Messages that are already delayed are still delivered on schedule. Without"
+                + " --peer, all rules are removed; with it, rules for all peers remain.",
             scope,
         ]
     ) { invocation in
@@ -63,7 +64,7 @@ extension Command {
 }
 
 extension Invocation {
-    /// Nil for all of them.
+    /// The peer named by `--peer`; nil for all peers.
     fileprivate var peer: String? {
         let name = values.optionalText("peer")
         return name == "all" ? nil : name
@@ -88,23 +89,23 @@ extension Invocation {
     }
 }
 
-/// Faults as a table for people or JSON for programs.
+/// Formats a node's injected faults as a table or JSON.
 enum ChaosListing {
     static func table(_ report: ChaosReport) -> String {
         let counts = report.counts
         let done =
             "dropped \(counts.dropped), delayed \(counts.delayed), duplicated"
-            + " \(counts.duplicated), overflowed \(counts.overflowed),"
-            + " held back \(counts.heldBytes) bytes\n"
+                + " \(counts.duplicated), overflowed \(counts.overflowed), queued"
+                + " \(counts.heldBytes) bytes\n"
         guard !report.rules.isEmpty else { return "no faults\n" + done }
-        let columns = ["peer", "direction", "drop", "duplicate", "delay", "jitter", "left"]
+        let columns = ["peer", "direction", "drop", "duplicate", "delay", "jitter", "remaining"]
         return TextTable.text([columns] + report.rules.map(row), leftAligned: 2) + done
     }
 
     private static func row(_ rule: ChaosRule) -> [String] {
         let faults = rule.faults
         return [
-            rule.peer ?? "all", "\(rule.directions)", faults.isCut ? "cut" : "\(faults.drop)",
+            rule.peer ?? "all", "\(rule.directions)", faults.isCut ? "blocked" : "\(faults.drop)",
             "\(faults.duplicate)", time(faults.delay), time(faults.jitter),
             rule.remaining.map { "\($0.wholeMilliseconds / 1000)s" } ?? "-",
         ]
@@ -123,7 +124,7 @@ enum ChaosListing {
             json.member("delayed", counts.delayed)
             json.member("duplicated", counts.duplicated)
             json.member("overflowed", counts.overflowed)
-            json.member("heldBytes", counts.heldBytes)
+            json.member("queuedBytes", counts.heldBytes)
         }
     }
 
@@ -131,7 +132,7 @@ enum ChaosListing {
         let faults = rule.faults
         json.member("peer", rule.peer)
         json.member("direction", "\(rule.directions)")
-        json.member("cut", faults.isCut)
+        json.member("blocked", faults.isCut)
         json.member("drop", "\(faults.drop)")
         json.member("duplicate", "\(faults.duplicate)")
         json.member("delayMicros", faults.delay.wholeNanoseconds / 1000)

@@ -1,7 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// A client made from the flags of a command, for as long as its work takes.
+/// Creates a cluster client from a command's flags and keeps it open for the duration of a closure.
 struct ClusterAccess: Sendable {
     private var configuration: ClientConfiguration
 
@@ -10,27 +10,27 @@ struct ClusterAccess: Sendable {
         configuration.name = "grepvine \(name)"
         switch name {
         case "grep", "keys", "backup create": configuration.grepTimeout = values.duration("timeout")
-        // There the time is for all of it, and each answer has the usual one.
+        // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
         case "await-sync": break
         default: configuration.timeout = values.duration("timeout")
         }
     }
 
-    /// Access to the same cluster with every request proxied through its first seed.
+    /// A copy whose clients proxy every request through the first seed.
     var proxied: ClusterAccess {
         var copy = self
         if let first = configuration.seeds.first { copy.configuration.routing = .proxy(first) }
         return copy
     }
 
-    /// Values of this many bytes must fit into one frame.
+    /// Returns a copy whose frame size limit is large enough for values of `bytes` bytes.
     func carrying(_ bytes: Int) -> ClusterAccess {
         var copy = self
         copy.configuration.maxFrame = max(configuration.maxFrame, bytes + 1 << 20)
         return copy
     }
 
-    /// Any failure that leaves `body` becomes a message and an exit code.
+    /// Runs `body` with a new client. A client error is rethrown as a `CommandError`.
     func use<Answer>(_ body: (Client) async throws -> Answer) async throws -> Answer {
         do {
             return try await withClient(configuration, body)
@@ -41,7 +41,8 @@ struct ClusterAccess: Sendable {
 
     func explained(_ failure: Failure) -> Stop { nobody(failure) ?? Stop(failure) }
 
-    /// Where no node could be asked, who is there instead, or that nobody is.
+    /// Probes up to three seeds after a connection failure and reports what listens there. Returns
+    /// nil for other failures, or if a seed may be a Grepvine node.
     private func nobody(_ failure: Failure) -> Stop? {
         let codes: [Failure.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
         guard failure.isDefinite, codes.contains(failure.code) else { return nil }

@@ -1,14 +1,15 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// What `status` found out: how each member is doing, and what follows for the cluster.
+/// The result of `grepvine status`: the health of each member and the problems found.
 struct ClusterHealth: Sendable {
+    /// One member's gossip state and the health reports that it returned.
     struct Node: Sendable {
         var member: MemberStatus
-        /// Nil when it was not asked, or did not answer.
+        /// Nil if the member was not queried or did not reply.
         var condition: NodeCondition?
         var repair: RepairReport?
-        /// Why there is no answer.
+        /// The error message if the query failed.
         var failure: String?
     }
 
@@ -17,7 +18,7 @@ struct ClusterHealth: Sendable {
     private let nodes: [Node]
     private let remarks: [String]
 
-    /// There is no cluster yet.
+    /// Creates a report without members, for a cluster that has not formed yet.
     init(problems: [String]) {
         self.problems = problems
         title = ""
@@ -29,24 +30,25 @@ struct ClusterHealth: Sendable {
         self.nodes = nodes
         problems = nodes.compactMap(\.problem)
         remarks = roll.strays.map {
-            "\($0.name) at \($0.address) is no member: it waits to be let in, or has a wrong name"
+            "\($0.name) at \($0.address) is not a member: it is waiting to join or has"
+                + " the wrong name"
         }
         let topology = roll.topology
         let copies = topology.ownersPerPartition
         let alive = nodes.count { $0.member.liveness == .alive }
         title =
-            "cluster \(topology.cluster): \(alive) of \(nodes.count) members alive, "
-            + "\(copies) \(copies == 1 ? "copy" : "copies") of each key"
+            "cluster \(topology.cluster): \(alive) of \(nodes.count) members alive,"
+                + " replication factor \(copies)"
     }
 
     var isWell: Bool { problems.isEmpty }
 
     var text: String {
-        var text = isWell ? "well\n" : "not well\n"
+        var text = isWell ? "healthy\n" : "unhealthy\n"
         for line in problems + remarks { text += "  \(line)\n" }
         guard !nodes.isEmpty else { return text }
         let columns = [
-            "name", "state", "address", "keys", "memory", "room", "recovering", "hints", "compared",
+            "name", "state", "address", "keys", "memory", "limit", "recovering", "hints", "last sync",
         ]
         return text + "\n\(title)\n"
             + TextTable.text([columns] + nodes.map(\.row), leftAligned: 3)
@@ -54,23 +56,25 @@ struct ClusterHealth: Sendable {
 
     var json: String {
         JSONWriter.line { json in
-            json.member("well", isWell)
+            json.member("healthy", isWell)
             json.member("problems", problems)
-            json.member("remarks", remarks)
+            json.member("warnings", remarks)
             json.objects("members", of: nodes) { $1.write(to: &$0) }
         }
     }
 }
 
 extension ClusterHealth.Node {
-    /// So full that the next large value, or a few small ones, find no room.
+    /// The fraction of the memory limit at which a node is reported as full: one large value or a
+    /// few small ones would no longer fit.
     private static let fullShare = 0.97
 
-    /// What is wrong with it, the worst only; nil when nothing is.
+    /// The member's most severe problem, or nil if it is healthy.
     fileprivate var problem: String? {
         if let problem = absence { return problem }
         if let offset = member.clockText, offset != "ok" {
-            return "\(member.name) refuses writes: its clock is \(offset) off; set it"
+            return "\(member.name) rejects writes: its clock is off by \(offset); correct"
+                + " the system time"
         }
         if let complaint = condition?.complaint { return "\(member.name): \(complaint)" }
         if member.recovering > 0 {
@@ -79,17 +83,17 @@ extension ClusterHealth.Node {
         guard let condition, let room = condition.room, !condition.evicts,
             Double(condition.memory) >= Double(room) * Self.fullShare
         else { return nil }
-        return "\(member.name) is full and refuses writes: "
-            + "\(ByteText.approximate(condition.memory)) of \(ByteText.approximate(room)); raise "
-            + "--max-memory, use --eviction s3fifo, or delete something"
+        return "\(member.name) is out of memory and rejects writes:"
+            + " \(ByteText.approximate(condition.memory)) of \(ByteText.approximate(room))"
+            + " used; raise --max-memory, use --eviction s3fifo, or delete keys"
     }
 
     private var absence: String? {
         switch member.liveness {
         case .dead: "\(member.name) at \(member.address) is dead"
         case .left: "\(member.name) at \(member.address) was stopped"
-        case .suspect: "\(member.name) at \(member.address) does not answer the other nodes"
-        case .alive: failure.map { "\(member.name) does not answer: \($0)" }
+        case .suspect: "\(member.name) at \(member.address) is not responding to other nodes"
+        case .alive: failure.map { "\(member.name) is not responding: \($0)" }
         }
     }
 
@@ -103,7 +107,8 @@ extension ClusterHealth.Node {
         ]
     }
 
-    /// How long ago the last one of its partitions was seen to be the same everywhere.
+    /// The time since the member's least recently verified partition was found in sync with its
+    /// reachable replicas.
     private var compared: String {
         guard let repair, repair.partitions > 0 else { return "-" }
         return repair.oldestClean.map { "\($0.wholeMilliseconds / 1000)s ago" } ?? "not yet"
@@ -118,11 +123,11 @@ extension ClusterHealth.Node {
         if let condition {
             json.member("keys", condition.keys)
             json.member("memory", condition.memory)
-            json.member("room", condition.room)
+            json.member("memoryLimit", condition.room)
         }
         if let repair {
             json.member("hints", repair.hints)
-            json.member("comparedMilliseconds", repair.oldestClean?.wholeMilliseconds)
+            json.member("lastSyncMilliseconds", repair.oldestClean?.wholeMilliseconds)
         }
     }
 }

@@ -4,11 +4,11 @@ import GrepvineDistCore
 extension Command {
     static let del = Command(
         "del", arguments: "KEY…", arity: 0...10_000,
-        summary: "Delete keys; print how many had a value.",
+        summary: "Delete keys and print how many existed.",
         details: [
-            "With --prefix or --glob it deletes all keys that they choose, and asks for --yes "
-                + "first. Exit code 1 means that no key had a value, 3 that some could not be "
-                + "deleted."
+            "With --prefix or --glob, deletes all matching keys; this requires --yes."
+                + " Exit code 1 means that no key existed, 3 that some keys could not be"
+                + " deleted."
         ]
     ) { invocation in
         let values = invocation.values
@@ -19,14 +19,14 @@ extension Command {
         guard choosesByName != !invocation.arguments.isEmpty else {
             throw Stop(
                 choosesByName
-                    ? "give keys, or --prefix and --glob, not both"
+                    ? "keys cannot be combined with --prefix or --glob"
                     : "no key given; usage: grepvine del [FLAGS] KEY…")
         }
         guard values.word("prefix")?.isEmpty != true else {
-            throw Stop("--prefix is empty, and every key begins so; --glob '*' deletes all")
+            throw Stop("--prefix must not be empty; use --glob '*' to delete all keys")
         }
         guard deletion.version == nil || invocation.arguments.count == 1 else {
-            throw Stop("--retrying is the version of one write: give one key")
+            throw Stop("--retrying requires exactly one key")
         }
         guard choosesByName else {
             let keys = invocation.arguments.map { Key($0.bytes) }
@@ -50,7 +50,7 @@ extension Command {
 }
 
 extension Invocation {
-    /// Says what would go.
+    /// Reports how many keys would be deleted, without deleting them.
     fileprivate func countOnly(_ pages: inout KeyPages) async throws -> ExitCode {
         var pages = pages
         let count = try await cluster.use { client in
@@ -64,21 +64,21 @@ extension Invocation {
         }
         let keys = count == 1 ? "key" : "keys"
         throw Stop(
-            "\(BenchReport.grouped(count)) \(keys) would go, nothing was deleted;"
-                + " --yes deletes them"
+            "\(BenchReport.grouped(count)) \(keys) would be deleted; nothing was deleted;"
+                + " use --yes to confirm"
         )
     }
 }
 
-/// Deletes keys, several at once, and remembers what it could not do.
+/// Deletes keys concurrently and collects the failures.
 struct KeyDeletion {
     private let cluster: ClusterAccess
     let level: Consistency?
-    /// That of an earlier attempt.
+    /// The version of an earlier attempt that is being retried (`--retrying`).
     let version: Version?
     private(set) var deleted = 0
-    private(set) var failures: [(key: Key, stop: Stop)] = []
-    /// No node answers any more.
+    private(set) var failures: [(key: Key, error: Stop)] = []
+    /// Set once no node is reachable; no further deletes are started.
     private(set) var end: Stop?
 
     private static let window = 64
@@ -92,7 +92,7 @@ struct KeyDeletion {
 
     mutating func run(_ keys: [Key], _ client: Client) async {
         let (level, version) = (level, version)
-        // A key that is named twice is deleted once.
+        // A key that is given twice is deleted once.
         var waiting = Set(keys).sorted()[...]
         await withTaskGroup(of: (Key, Result<Bool, Failure>).self) { group in
             var open = 0
@@ -126,7 +126,7 @@ struct KeyDeletion {
         }
     }
 
-    /// The number of keys that had a value, and what went wrong.
+    /// Prints the number of deleted keys and any failures, and returns the exit code.
     func report(to console: Console) throws(Stop) -> ExitCode {
         if deleted == 0, let (_, stop) = failures.first, failures.count == 1 { throw stop }
         console.output.write("\(deleted)\n")

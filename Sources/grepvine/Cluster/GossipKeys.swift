@@ -2,10 +2,10 @@ import GrepvineDistCore
 import GrepvineServer
 import GrepvineTransport
 
-/// Gossip keys as people give them: in a setting, in a file, or as a word that names a file.
+/// Reads gossip encryption keys from settings, files and command-line arguments.
 enum GossipKeys {
-    /// What `--gossip-key` and `--gossip-key-file` say, the key that seals first; empty when
-    /// neither says anything.
+    /// Returns the keys from `--gossip-key` and `--gossip-key-file`, primary key first; empty if
+    /// neither is set.
     static func configured(_ values: Values, _ console: Console) throws(Stop) -> [SecretKey] {
         var keys =
             values.optionalText("gossip-key").flatMap { SecretKey(text: $0) }.map { [$0] } ?? []
@@ -14,13 +14,13 @@ enum GossipKeys {
         keys += more.filter { !keys.contains($0) }
         guard !more.isEmpty, keys.count <= Keyring.capacity, Set(keys).count == keys.count else {
             throw Stop(
-                "\(path): a node starts with 1 to \(Keyring.capacity) different keys, one a line;"
-                    + " here are \(more.count)")
+                "\(path): found \(more.count) keys; expected 1 to \(Keyring.capacity)"
+                    + " distinct keys, one per line, including any --gossip-key")
         }
         return keys
     }
 
-    /// One key a line; empty lines and those that begin with `#` say nothing.
+    /// Reads a file with one key per line. Blank lines and lines that begin with `#` are ignored.
     static func inFile(_ path: Word, _ console: Console) throws(Stop) -> [SecretKey] {
         let text = String(decoding: try console.readFile(path), as: UTF8.self)
         var keys: [SecretKey] = []
@@ -31,54 +31,56 @@ enum GossipKeys {
             if word.isEmpty || word.hasPrefix("#") { continue }
             guard let key = SecretKey(text: word) else {
                 throw Stop(
-                    "\(path): line \(index + 1) is no key; a key is 32 bytes as base64 or"
-                        + " hexadecimal digits")
+                    "\(path): line \(index + 1): invalid key; expected 32 bytes in base64"
+                        + " or hexadecimal")
             }
             keys.append(key)
         }
         return keys
     }
 
-    /// A word of the command line: `@FILE`, `-` for the standard input, or the key itself.
+    /// Reads one key from an argument: `@FILE`, `-` for standard input, or the key itself.
     static func key(_ word: Word, _ console: Console) throws(Stop) -> SecretKey {
         if word == "-" || word.hasPrefix("@") {
             let path = word == "-" ? "/dev/stdin" : word.dropFirst(1)
             let keys = try inFile(path, console)
             guard keys.count == 1 else {
-                throw Stop("\(path): holds \(keys.count) keys, one is wanted")
+                throw Stop("\(path): expected one key, found \(keys.count)")
             }
             return keys[0]
         }
         guard let key = word.text.flatMap({ SecretKey(text: $0) }) else {
             throw Stop(
-                "that is no key; a key is 32 bytes as base64 or hexadecimal digits, and @FILE and"
-                    + " `-` read one")
+                "invalid key; expected 32 bytes in base64 or hexadecimal, @FILE, or `-`"
+                    + " for standard input")
         }
         return key
     }
 
-    /// The name of a key as `keyring list` shows it, or the key itself.
+    /// Returns the key ID for an argument that is either an ID, as `keyring list` shows it, or a
+    /// key.
     static func name(_ word: Word, _ console: Console) throws(Stop) -> KeyID {
         if let name = KeyID(hex: word.description) { return name }
         let isKey = word == "-" || word.hasPrefix("@") || word.text.map(SecretKey.init) != nil
         guard isKey else {
             throw Stop(
-                "`\(word)` is neither the name of a key, as `keyring list` shows it, nor a key")
+                "`\(word)` is neither a key ID (see `keyring list`) nor a key")
         }
         return try key(word, console).id
     }
 }
 
 extension ServerConfiguration {
-    /// Keys and what they are used for, and whether the two fit.
+    /// Sets the gossip keys and encryption mode. Throws if the mode needs a key and there is
+    /// neither a key nor a data directory that could hold one.
     mutating func useGossipKeys(_ values: Values, _ console: Console) throws(Stop) {
         gossipKeys = try GossipKeys.configured(values, console)
         guard let word = values.optionalText("gossip-encryption") else { return }
         gossipEncryption = GossipEncryption(rawValue: word)
         if gossipEncryption != .off, gossipKeys.isEmpty, dataDirectory == nil {
             throw Stop(
-                "--gossip-encryption \(word) needs a key: give --gossip-key-file FILE; `grepvine"
-                    + " keyring generate` makes one")
+                "--gossip-encryption \(word) requires a key; create one with `grepvine"
+                    + " keyring generate` and pass it with --gossip-key-file FILE")
         }
     }
 }

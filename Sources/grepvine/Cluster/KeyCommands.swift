@@ -3,13 +3,14 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineTransport
 
-/// The verbs about one key.
+/// The commands that read or write a single key.
 extension Command {
     static let get = Command(
         "get", arguments: "KEY", arity: 1...1, summary: "Print the value of a key.",
         details: [
-            "Prints exactly the bytes of the value; on a terminal a line feed follows when the "
-                + "value does not end with one. Exit code 1 means that there is no value."
+            "Prints the exact bytes of the value. On a terminal, a newline is added if"
+                + " the value does not end with one. Exit code 1 means that the key does not"
+                + " exist."
         ]
     ) { invocation in
         let level = invocation.values.consistency("consistency")
@@ -29,21 +30,22 @@ extension Command {
     }
 
     static let set = Command(
-        "set", arguments: "KEY VALUE|@FILE|-", arity: 2...2, summary: "Write a value.",
+        "set", arguments: "KEY VALUE|@FILE|-", arity: 2...2, summary: "Set the value of a key.",
         details: [
-            "The value is the word itself, the content of a file after @, or what stands on "
-                + "standard input for -. A word that begins with @ is written with two."
+            "The value is the argument itself, the contents of FILE for @FILE, or"
+                + " standard input for -. Write @@ for a value that begins with a literal @."
         ]
     ) { invocation in
         let values = invocation.values
         let value = try ValueSource.bytes(invocation.arguments[1], invocation.console)
         if values.text("type") == "json", try !JSONFilter("$").matches(value.span.bytes) {
-            throw Stop("the value is no JSON text; nothing was written")
+            throw Stop("the value is not valid JSON; nothing was written")
         }
         let expiration = values.optionalDuration("ttl").map(Expiration.after) ?? .never
         let version = try values.version("retrying")
         if version != nil, expiration != .never {
-            throw Stop("--retrying and --ttl: the time would be another one, write anew")
+            throw Stop("--retrying cannot be used with --ttl, because the expiry time would"
+                + " differ; send a new write instead")
         }
         let receipt = try await invocation.cluster.carrying(value.count).use {
             try await $0.set(
@@ -61,7 +63,7 @@ extension Command {
 
     static let ttl = Command(
         "ttl", arguments: "KEY", arity: 1...1,
-        summary: "Print how long a key stays: seconds, or `never`."
+        summary: "Print the time to live of a key in seconds, or `never`."
     ) { invocation in
         let level = invocation.values.consistency("consistency")
         let time = try await invocation.cluster.use {
@@ -77,7 +79,7 @@ extension Command {
 
     static let expire = Command(
         "expire", arguments: "KEY DURATION|never", arity: 2...2,
-        summary: "Change when a key expires, and nothing else."
+        summary: "Set or remove the expiry of a key."
     ) { invocation in
         let level = invocation.values.consistency("consistency")
         let word = invocation.arguments[1]
@@ -85,7 +87,8 @@ extension Command {
         guard time != nil || word == "never" else {
             let longest = DurationText.text(DurationText.longest)
             throw Stop(
-                "`\(word)` is no time: write `never`, or a number and ms, s, m, h or d, at most "
+                "invalid duration `\(word)`: expected `never`, or a number with the unit"
+                    + " ms, s, m, h or d, at most "
                     + longest)
         }
         let receipt = try await invocation.cluster.use { client in
@@ -103,22 +106,23 @@ extension Values {
     func version(_ flag: String) throws(Stop) -> Version? {
         guard let text = optionalText(flag) else { return nil }
         guard let version = Version(text) else {
-            throw Stop("--\(flag): `\(text)` is no version: write one as Grepvine printed it")
+            throw Stop("--\(flag): invalid version `\(text)`; use a version exactly as grepvine"
+                + " printed it")
         }
         return version
     }
 }
 
 extension Invocation {
-    /// The answer is no, and a person is told so.
+    /// Reports on standard error that the key does not exist, and returns exit code 1.
     fileprivate func absent() -> ExitCode {
-        console.say("grepvine: \(key) has no value")
+        console.say("grepvine: key not found: \(key)")
         return .negative
     }
 }
 
 extension ContentType {
-    /// The words that `set --type` takes; anything else is bytes.
+    /// Parses a name that `set --type` accepts; any other name means bytes.
     init(name: String) {
         switch name {
         case "json": self = .json
@@ -136,7 +140,7 @@ extension ContentType {
     }
 }
 
-/// Where the value of `set` comes from.
+/// Reads the value argument of `set`: a literal, `@FILE`, or `-` for standard input.
 enum ValueSource {
     static func bytes(_ word: Word, _ console: Console) throws(Stop) -> [UInt8] {
         if word == "-" { return try console.readFile("/dev/stdin") }
@@ -146,9 +150,10 @@ enum ValueSource {
     }
 }
 
-/// Entries as text.
+/// Formats entries and their time to live for `get` and `ttl`.
 enum EntryText {
-    /// One JSON object and a line feed. A value that is no UTF-8 is in base64.
+    /// Returns the entry as one line of JSON. A key or value that is not UTF-8 is encoded in
+    /// Base64.
     static func json(_ entry: Entry, of key: Key) -> [UInt8] {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
@@ -162,7 +167,7 @@ enum EntryText {
         return bytes
     }
 
-    /// With three decimals, so that it sorts and never says more than is known.
+    /// Formats a duration in seconds with exactly three decimals, the precision of expiry times.
     static func seconds(_ time: Duration) -> String {
         let (whole, rest) = time.wholeMilliseconds.quotientAndRemainder(dividingBy: 1000)
         let digits = String(rest)

@@ -1,14 +1,15 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Keys in their order, page by page, whatever their values hold. A key is what a search for
-/// documents without a line that is not there finds: empty and binary ones, too.
+/// Lists the cluster's keys in order, one page at a time. It greps for documents without a line
+/// that fails to match the empty pattern, which selects every key, including those with empty or
+/// binary values.
 struct KeyPages {
     private static let size = 50_000
 
     private var query: GrepQuery
     private(set) var isOver = false
-    /// What no page could look at.
+    /// The partitions that some page could not search, and the reasons.
     private(set) var gaps = GrepSummary()
 
     init(_ values: Values) throws(Stop) {
@@ -21,7 +22,8 @@ struct KeyPages {
         try GrepRequest.check(query.filter)
     }
 
-    /// Empty at the end, and where all keys of a page are gone.
+    /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
+    /// meanwhile.
     mutating func next(_ client: Client) async throws(Failure) -> [Key] {
         var keys: [Key] = []
         isOver = true
@@ -38,7 +40,7 @@ struct KeyPages {
         return keys
     }
 
-    /// What must be said of an answer that is not whole.
+    /// Returns the exit code, with warnings if the listing is incomplete.
     func verdict(found: Bool) -> GrepVerdict {
         GrepVerdict(gaps, foundSomething: found, query: nil)
     }
@@ -46,10 +48,10 @@ struct KeyPages {
 
 extension Command {
     static let keys = Command(
-        "keys", summary: "List keys in their order.",
+        "keys", summary: "List keys in sorted order.",
         details: [
-            "All keys, or those that --prefix and --glob choose. Exit code 1 means that there is "
-                + "none, 3 that part of the cluster could not be asked."
+            "Lists all keys, or those that match --prefix and --glob. Exit code 1 means"
+                + " that no key matched, 3 that some partitions could not be searched."
         ]
     ) { invocation in
         var pages = try KeyPages(invocation.values)

@@ -2,18 +2,20 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The verbs about gossip keys.
+/// The commands that manage gossip encryption keys.
 extension Command {
     private static let rotation =
-        "A rotation is add, use, remove, in this order. Each one works on all nodes through any of"
-        + " them and prints what every node holds then; exit code 3 says that some node does not"
-        + " hold it yet. Such a node is offered the keyring when it returns."
+        "To rotate a key, run add, use and remove in that order. Each command can be sent"
+            + " to any node, applies to all nodes, and prints every node's keyring. Exit code 3"
+            + " means that some node does not have the change yet; it is sent the keyring when"
+            + " it becomes reachable."
     private static let proof =
-        "A key that the cluster holds now must be given with --gossip-key-file, GREPVINE_GOSSIP_KEY"
-        + " or --gossip-key: it proves that you may do this, and what is sent is sealed with it."
+        "Pass one of the cluster's current keys with --gossip-key-file,"
+            + " GREPVINE_GOSSIP_KEY or --gossip-key. It authorises the change and encrypts the"
+            + " request."
 
     static let keyringGenerate = Command(
-        "keyring generate", summary: "Print a new gossip key."
+        "keyring generate", summary: "Generate a gossip encryption key and print it."
     ) { invocation in
         var text: [UInt8] = []
         Base64.append(SecretKey.random().bytes, to: &text)
@@ -22,8 +24,8 @@ extension Command {
     }
 
     static let keyringList = Command(
-        "keyring list", summary: "Print which gossip keys each node holds, by name.",
-        details: ["The key with the star seals what is sent; the others are accepted."]
+        "keyring list", summary: "List the IDs of the gossip keys installed on each node.",
+        details: ["The primary key, marked with *, encrypts outgoing gossip; all keys can decrypt."]
     ) { invocation in
         let report = try await invocation.cluster.proxied.use { try await $0.keyring() }
         return invocation.print(report)
@@ -31,7 +33,7 @@ extension Command {
 
     static let keyringAdd = Command(
         "keyring add", arguments: "KEY|@FILE|-", arity: 1...1,
-        summary: "Give all nodes one more gossip key, which they accept from then on.",
+        summary: "Install a gossip key on all nodes, for decryption.",
         details: [rotation, proof]
     ) { invocation in
         let key = try GossipKeys.key(invocation.arguments[0], invocation.console)
@@ -39,11 +41,11 @@ extension Command {
     }
 
     static let keyringUse = Command(
-        "keyring use", arguments: "NAME", arity: 1...1,
-        summary: "Let all nodes seal with one of their gossip keys.",
+        "keyring use", arguments: "KEY_ID", arity: 1...1,
+        summary: "Make an installed gossip key the primary key on all nodes.",
         details: [
             rotation,
-            "Refused while some node is not known to hold the key, unless --force is given.",
+            "Rejected until every node is known to have the key, unless --force is given.",
             proof,
         ]
     ) { invocation in
@@ -52,12 +54,13 @@ extension Command {
     }
 
     static let keyringRemove = Command(
-        "keyring remove", arguments: "NAME", arity: 1...1,
-        summary: "Remove a gossip key from all nodes; the key in use cannot be removed.",
+        "keyring remove", arguments: "KEY_ID", arity: 1...1,
+        summary: "Remove a gossip key, other than the primary, from all nodes.",
         details: [
             rotation,
-            "Refused while some node is not known to seal with another key, unless --force is"
-                + " given: what such a node sends would not be heard any more.",
+            "Rejected until every node is known to encrypt with another key, unless"
+                + " --force is given. Gossip from a node that still uses the removed key can no"
+                + " longer be decrypted.",
             proof,
         ]
     ) { invocation in
@@ -67,13 +70,14 @@ extension Command {
 }
 
 extension Invocation {
-    /// Looks at the ring, then changes that very ring.
+    /// Reads the current keyring and applies `operation` on condition that its version is
+    /// unchanged.
     fileprivate func change(
         _ operation: KeyringChange.Operation, adding key: SecretKey? = nil
     ) async throws -> ExitCode {
         guard let present = try GossipKeys.configured(values, console).first else {
             throw Stop(
-                "a key that the cluster holds is needed: give --gossip-key-file FILE or"
+                "a current gossip key is required; use --gossip-key-file FILE or"
                     + " GREPVINE_GOSSIP_KEY")
         }
         let isForced = command.settings.contains { $0.flag == "force" } && values.toggle("force")
@@ -94,7 +98,7 @@ extension Invocation {
     }
 }
 
-/// Keyrings as a table for people or JSON for programs. Names of keys, never keys.
+/// Formats the nodes' keyrings as a table or JSON. It prints key IDs, never key material.
 enum KeyringListing {
     static func table(_ report: KeyringReport) -> String {
         let rows = report.nodes.map { node in
@@ -118,7 +122,7 @@ enum KeyringListing {
             json.objects("nodes", of: report.nodes) { json, node in
                 json.member("name", node.name)
                 json.member("id", "\(node.id)")
-                json.member("standing", node.standing.rawValue)
+                json.member("state", node.standing.rawValue)
                 write(node.ring, to: &json)
             }
         }

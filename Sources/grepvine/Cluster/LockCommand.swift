@@ -12,14 +12,16 @@ import GrepvineTransport
 extension Command {
     static let lock = Command(
         "lock", arguments: "NAME -- COMMAND [ARG…]", arity: 2...10_000,
-        summary: "Run a command while nobody else holds the lease of this name.",
+        summary: "Run a command while holding a distributed lock.",
         details: [
-            "The lease is kept alive until the command ends, and ends with it; the exit code is "
-                + "the command's. When the lease is lost, because this machine stood still or no "
-                + "majority of nodes could be reached, the command is sent SIGTERM.",
-            "GREPVINE_LEASE_TOKEN tells the command a token that is higher than that of every "
-                + "earlier lease of this name. Whatever it writes to can refuse lower ones.",
-            "Exit code 1 also means that others held the lease all the time, or that it was lost.",
+            "The lock is a lease that is renewed while the command runs and released when"
+                + " it exits; the exit code is the command's. If the lease is lost, because"
+                + " this machine was paused or no majority of replicas was reachable, the"
+                + " command is sent SIGTERM.",
+            "GREPVINE_LEASE_TOKEN gives the command a fencing token, higher than that of"
+                + " every earlier lease of this name. Systems that the command writes to can"
+                + " reject lower tokens.",
+            "Exit code 1 can also mean that the lock was not acquired within --wait, or was lost.",
         ]
     ) { invocation in
         let values = invocation.values
@@ -40,13 +42,13 @@ extension Command {
     }
 }
 
-/// Another program, which has this one's terminal, files and environment.
+/// A child process that inherits this process's terminal, open files and environment.
 private struct Program {
     private let words: [[UInt8]]
 
     init(_ words: [[UInt8]]) { self.words = words }
 
-    /// Runs it to its end. A cancelled task sends it SIGTERM and still waits.
+    /// Runs the process until it exits. If the task is cancelled, sends SIGTERM and keeps waiting.
     func run(_ variables: [String: String]) async throws -> ExitCode {
         for (name, value) in variables { setenv(name, value, 1) }
         let process = start()
@@ -56,7 +58,7 @@ private struct Program {
         }
         return await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                _ = WorkerThread.detach("program") {
+                _ = WorkerThread.detach("child-process") {
                     continuation.resume(
                         returning: ExitCode(rawValue: grepvine_wait_process(process)))
                 }

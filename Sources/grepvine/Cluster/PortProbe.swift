@@ -2,17 +2,18 @@ import Glibc
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Who is at an address where no node answered: asked as a Redis client would ask, because that is
-/// the port that people name by mistake.
+/// Identifies the service at an address where no node responded, to improve the error message. It
+/// sends a Redis `PING`, because users most often give the Redis port by mistake.
 enum PortProbe {
+    /// The kind of service found at an address.
     enum Finding: Hashable, Sendable {
         case nobody(String)
         case redis
         case http
-        /// Somebody takes connections and says nothing that is known.
+        /// The port accepts connections but sends no recognised reply.
         case silent
 
-        /// Classifies a port by its answer to a `PING`.
+        /// Classifies a port by its reply to a `PING`.
         init(answer: [UInt8]) {
             if answer.starts(with: "HTTP/".utf8) {
                 self = .http
@@ -47,20 +48,21 @@ enum PortProbe {
         return poll(&entry, 1, patience) > 0
     }
 
-    /// What to say in the place of a failure that could reach nobody.
+    /// Returns the error message for a command that could not reach any node.
     static func message(_ findings: [(Address, Finding)]) -> String {
         let places = findings.map { address, finding in
             switch finding {
             case .nobody(let reason): "\(address) (\(reason))"
-            case .redis: "\(address), which speaks the Redis protocol"
-            case .http: "\(address), which speaks HTTP"
+            case .redis: "\(address) (a Redis port)"
+            case .http: "\(address) (an HTTP port)"
             case .silent: "\(address)"
             }
         }
         let isWrongPort = findings.contains { [.redis, .http].contains($0.1) }
-        return "no node answers at " + places.joined(separator: ", nor at ")
+        return "cannot connect to a node at " + places.joined(separator: " or ")
             + (isWrongPort
-                ? "; a node's own port is 7946 unless --port says otherwise"
-                : "; `grepvine dev` starts some to try, --server names others")
+                ? "; use the node's RPC port (--port, default 7946)"
+                : "; use --server for another address, or start a local cluster with"
+                    + " `grepvine dev`")
     }
 }

@@ -4,13 +4,13 @@ import GrepvineTransport
 
 extension Command {
     static let repair = Command(
-        "repair", summary: "Let nodes compare their replicas now, and show how they stand.",
+        "repair", summary: "Start anti-entropy repair now and show its status.",
         details: [
-            "Nodes compare and repair by themselves all the time; this only hastens it. Every "
-                + "member that is alive is asked; exit code 3 means that one of them did not "
-                + "answer.",
-            "With --watch the exit code is 1 when some owner cannot be reached, so that not all is "
-                + "known to be the same.",
+            "Anti-entropy repair always runs in the background; this command starts it"
+                + " immediately on every live member. Exit code 3 means that a member did not"
+                + " reply.",
+            "With --watch, exit code 1 means that a replica is unreachable, so not all"
+                + " replicas are known to be in sync.",
         ]
     ) { invocation in
         let values = invocation.values
@@ -30,7 +30,7 @@ extension Command {
     }
 }
 
-/// Nodes that were told to compare, and how far they are.
+/// Starts anti-entropy repair on all live members and tracks their progress.
 private struct RepairWatch {
     private let client: Client
     private let request: RepairRequest
@@ -38,7 +38,7 @@ private struct RepairWatch {
     private let began = ContinuousClock.now
     private var nodes: [(member: MemberStatus, report: RepairReport)] = []
     private var line = ChangingLine()
-    /// Some member that is alive did not say how it stands.
+    /// Whether a live member failed to return its repair report.
     private(set) var isMissingAnswers = false
 
     init(_ client: Client, _ request: RepairRequest, _ console: Console) {
@@ -47,28 +47,28 @@ private struct RepairWatch {
         self.console = console
     }
 
-    /// Nodes that own nothing of what was asked about are left out.
+    /// Starts repair on each live member, skipping those that own none of the requested partitions.
     mutating func start() async throws {
         let roll = try await Roll.call(client)
         for remark in roll.remarks { console.say("grepvine: \(remark)") }
         for member in roll.members {
             guard member.liveness == .alive else {
-                console.say("grepvine: \(member.name) is \(member.liveness) and was not asked")
+                console.say("grepvine: skipped \(member.name), whose state is \(member.liveness)")
                 continue
             }
             do throws(Failure) {
                 nodes.append((member, try await client.repair(request, of: member.address)))
             } catch {
-                // It owns nothing of what was asked about.
+                // This member does not own the requested partition.
                 if error.code == .notOwner { continue }
                 isMissingAnswers = true
                 console.say("grepvine: \(member.name): \(Stop(error).message)")
             }
         }
-        if nodes.isEmpty { throw Stop("no member that is alive has anything to compare") }
+        if nodes.isEmpty { throw Stop("no live member has anything to repair") }
     }
 
-    /// Asks on until everything that can be reached was seen to be the same after the start.
+    /// Polls until all reachable replicas have been found in sync since the repair started.
     mutating func wait() async throws {
         while !isOver {
             if let text = line.line(progress, at: began.duration(to: .now)) { console.say(text) }
@@ -89,7 +89,7 @@ private struct RepairWatch {
         }
     }
 
-    /// Every owner could be compared with.
+    /// Whether every replica was reachable for comparison.
     var isWhole: Bool { nodes.allSatisfy { $0.report.unreachable == 0 } }
 
     private var progress: String {
@@ -105,7 +105,7 @@ private struct RepairWatch {
 
     private var table: String {
         let columns = [
-            "name", "partitions", "differ", "dirty", "recovering", "unreachable", "hints", "clean",
+            "name", "partitions", "differ", "dirty", "recovering", "unreachable", "hints", "last sync",
             "running", "rounds", "differences", "repaired", "sent", "received",
         ]
         let rows = nodes.map { member, report in
@@ -130,7 +130,7 @@ private struct RepairWatch {
                 json.member("dirty", report.dirty)
                 json.member("recovering", report.recovering)
                 json.member("unreachable", report.unreachable)
-                json.member("cleanMilliseconds", report.oldestClean?.wholeMilliseconds)
+                json.member("lastSyncMilliseconds", report.oldestClean?.wholeMilliseconds)
                 json.member("hints", report.hints)
                 json.member("running", report.running)
                 json.member("rounds", report.rounds)

@@ -1,8 +1,8 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Who belongs to the cluster, and who is only seen near it: a node that waits to be let in, or
-/// one with a mistake in its name. What such a node says is no part of how the cluster stands.
+/// The nodes known to gossip, split into cluster members and live non-members. A non-member is
+/// waiting to join or has a misspelled name, and does not affect the cluster's health.
 struct Roll: Sendable {
     let topology: Topology
     let members: [MemberStatus]
@@ -21,18 +21,19 @@ struct Roll: Sendable {
         Roll(try await client.topology(), try await client.members())
     }
 
-    /// One line for each stray.
+    /// One warning for each non-member.
     var remarks: [String] {
-        strays.map { "\($0.name) at \($0.address) is no member of the cluster and was left out" }
+        strays.map { "skipped \($0.name) at \($0.address), which is not a member of the cluster" }
     }
 }
 
-/// What changes while somebody waits: each thing once, and at most once a second.
+/// Limits progress messages to one per second and suppresses repeats.
 struct ChangingLine {
     private var last = ""
     private var next = Duration.zero
 
-    /// The text if it is time to show it, `elapsed` after the start.
+    /// Returns `text` if it has changed and is due to be shown. `elapsed` is the time since the
+    /// start.
     mutating func line(_ text: String, at elapsed: Duration) -> String? {
         guard text != last, elapsed >= next else { return nil }
         last = text

@@ -3,12 +3,12 @@ import GrepvineDistCore
 
 extension Command {
     static let status = Command(
-        "status", summary: "Say on one screen whether the cluster is well.",
+        "status", summary: "Check the health of the cluster.",
         details: [
-            "Asks every member how it is doing. The exit code is 1 when something is wrong, and "
-                + "the first lines say what.",
-            "A cluster is well when all members are alive, answer, hold all that they own and have "
-                + "room for more.",
+            "Queries every member. Exit code 1 means that the cluster is unhealthy; the"
+                + " first lines of the output list the problems.",
+            "A cluster is healthy when all members are alive and responding, have"
+                + " recovered their partitions, and can accept writes.",
         ]
     ) { invocation in
         let health = try await invocation.cluster.use { client in
@@ -39,7 +39,8 @@ extension ClusterHealth {
         return ClusterHealth(roll, nodes)
     }
 
-    /// Who is believed to be dead is not waited for.
+    /// Queries one member's health. Members that are dead or have left are skipped, to avoid a
+    /// timeout.
     private static func ask(_ member: MemberStatus, _ client: Client) async -> Node {
         var node = Node(member: member)
         guard member.liveness == .alive || member.liveness == .suspect else { return node }

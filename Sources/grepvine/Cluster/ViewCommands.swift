@@ -2,13 +2,14 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The verbs that show the cluster itself.
+/// The commands that show cluster membership and key placement.
 extension Command {
     static let members = Command(
-        "members", summary: "Print who is in the cluster, as one node sees it.",
+        "members", summary: "List the cluster's members, as seen by one node.",
         details: [
-            "Liveness is what the asked node believes. Partitions are those that a member owns; "
-                + "those that recover take writes and answer no reads yet."
+            "The state column is the queried node's view. The partitions column counts"
+                + " the partitions that a member owns; recovering partitions accept writes but"
+                + " do not serve reads yet."
         ]
     ) { invocation in
         let console = invocation.console
@@ -22,7 +23,7 @@ extension Command {
 
     static let explain = Command(
         "explain", arguments: "KEY", arity: 1...1,
-        summary: "Print where a key lives and how a node would serve it."
+        summary: "Show the slot, partition, owners and routing of a key."
     ) { invocation in
         let explanation = try await invocation.cluster.use {
             try await $0.explain(invocation.key)
@@ -34,11 +35,11 @@ extension Command {
     }
 }
 
-/// Members as a table for people or JSON for programs.
+/// Formats the member list as a table or JSON.
 enum MemberListing {
     private static let columns = [
         "name", "state", "address", "resp", "http", "zone", "partitions", "recovering",
-        "incarnation", "accusers", "rtt", "clock", "id",
+        "incarnation", "suspected by", "rtt", "clock", "id",
     ]
 
     static func table(_ members: [MemberStatus], color: Bool = false) -> String {
@@ -76,7 +77,7 @@ enum MemberListing {
         json.member("bootEpoch", member.bootEpoch)
         json.member("partitions", member.partitions)
         json.member("recovering", member.recovering)
-        json.member("accusers", member.accusers)
+        json.member("suspectedBy", member.accusers)
         json.member("roundTripMicros", micros(member.roundTrip))
         json.member("callMicros", micros(member.callTime))
         json.member("avoided", member.isAvoided)
@@ -91,7 +92,7 @@ enum MemberListing {
         time.map { $0.wholeNanoseconds / 1000 }
     }
 
-    /// Two decimals: `0.35ms`.
+    /// Formats a duration in milliseconds with two decimals: `0.35ms`.
     private static func milliseconds(_ time: Duration) -> String {
         let hundredths = time.wholeNanoseconds / 10_000
         let rest = hundredths % 100
@@ -110,7 +111,7 @@ enum MemberListing {
     }
 }
 
-/// An explanation as text or JSON.
+/// Formats the output of `grepvine explain` as text or JSON.
 enum ExplanationListing {
     static func text(_ explanation: Explanation) -> String {
         let rows = [
@@ -135,7 +136,8 @@ enum ExplanationListing {
 }
 
 extension MemberStatus {
-    /// `ok` while nodes believe its clock (V3), else how far it is ahead or behind: `+3600.0s`.
+    /// `ok` if the member's clock offset is within the tolerated skew (V3), otherwise the signed
+    /// offset, such as `+3600.0s`.
     var clockText: String? {
         guard let clockOffset else { return nil }
         let tenths = clockOffset.wholeMilliseconds / 100

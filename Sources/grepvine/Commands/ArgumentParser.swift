@@ -1,5 +1,5 @@
-/// Reads the words after a command's name: `--flag value`, `--flag=value`, `--no-flag`, `-n`,
-/// bundles such as `-inC2`, and `--` before words that begin with a dash.
+/// Parses the arguments after a command's name: `--flag value`, `--flag=value`, `--no-flag`, `-n`,
+/// combined short flags such as `-inC2`, and `--` to end the flags.
 struct ArgumentParser {
     let command: Command
     private(set) var values: Values
@@ -7,9 +7,10 @@ struct ArgumentParser {
     private(set) var help: Help?
     private var rest: ArraySlice<Word>
 
+    /// The help page requested: `--help` or `--help-all`.
     enum Help { case short, whole }
 
-    /// `values` hold what weaker sources set.
+    /// `values` holds the settings from the file and the environment, which flags override.
     init(_ command: Command, _ words: some Sequence<Word>, over values: Values) {
         self.command = command
         self.values = values
@@ -35,8 +36,8 @@ struct ArgumentParser {
         }
     }
 
-    /// What each flag of the line said, first to last, without its kind being checked: enough to
-    /// find `--config` before anything else is known.
+    /// Returns the value of the last `--config` flag. It skips full parsing, because the file must
+    /// be read before the other flags are applied.
     static func configPath(in words: some Sequence<Word>) -> Word? {
         var path: Word?
         var isNext = false
@@ -98,20 +99,20 @@ struct ArgumentParser {
             return try values.set(setting, to: given ?? "true", from: .flag(flag))
         }
         guard let word = given ?? rest.popFirst() else {
-            throw Stop("\(flag) needs a value: \(setting.kind.allowed)")
+            throw Stop("\(flag) requires a value: \(setting.kind.allowed)")
         }
         try values.set(setting, to: word, from: .flag(flag))
     }
 
     private func unknown(_ flag: String) -> Stop {
         if let reason = command.refusals[flag] {
-            return Stop("`\(command.name)` does not take \(flag): \(reason)")
+            return Stop("`\(command.name)` does not support \(flag): \(reason)")
         }
         let mine = command.settings.map { "--\($0.flag)" }
         let others = Setting.all.filter { "--\($0.flag)" == flag }.flatMap(\.commands)
         if !mine.contains(flag), !others.isEmpty {
             let takers = others.joined(separator: ", ")
-            return Stop("`\(command.name)` does not take \(flag) (these do: \(takers))")
+            return Stop("`\(command.name)` does not support \(flag) (supported by: \(takers))")
         }
         let hint = flag.hasPrefix("--") ? Suggestion.hint(for: flag, among: mine) : ""
         return Stop(
@@ -121,7 +122,7 @@ struct ArgumentParser {
 }
 
 extension Word {
-    /// The word split into flag and value, for `--flag` and `--flag=value`.
+    /// Splits `--flag` or `--flag=value` into the flag name and its value.
     var flagAndValue: (flag: String, value: Word?) {
         let place = bytes.firstIndex(of: UInt8(ascii: "=")) ?? bytes.count
         let flag = String(decoding: bytes[..<place].dropFirst(2), as: UTF8.self)

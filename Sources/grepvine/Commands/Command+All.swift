@@ -1,4 +1,4 @@
-/// The verbs, in the order of the overview.
+/// All subcommands, in the order in which help lists them.
 extension Command {
     static let all: [Command] = [
         .serve, .dev, .load, .grep, .keys, .get, .set, .del, .ttl, .expire, .lock, .status,

@@ -1,15 +1,15 @@
-/// One verb of the tool: how it is called, what it takes, what it does.
+/// A subcommand of `grepvine`: its name, arguments, help text and implementation.
 struct Command: Sendable {
-    /// One word, or two for a verb below another: `config show`.
+    /// One word, or two for a nested subcommand such as `config show`.
     let name: String
-    /// As help shows them: `KEY VALUE`.
+    /// The positional arguments as shown in help, such as `KEY VALUE`.
     let arguments: String
     let arity: ClosedRange<Int>
     /// One line for the list of commands.
     let summary: String
-    /// Further paragraphs of the command's own help.
+    /// Additional paragraphs for the command's help page.
     let details: [String]
-    /// Flags that people may expect and that it does not take, each with the reason.
+    /// Flags that users may expect but the command does not support, each with the reason.
     let refusals: [String: String]
     let run: @Sendable (Invocation) async throws -> ExitCode
 
@@ -30,7 +30,7 @@ struct Command: Sendable {
     var settings: [Setting] { Setting.taken(by: name) }
 }
 
-/// One call of a command, with everything that it may touch.
+/// The inputs of one command run: resolved settings, positional arguments and the console.
 struct Invocation: Sendable {
     let command: Command
     let values: Values

@@ -1,5 +1,5 @@
-/// Finds the command, gathers its settings from all sources, runs it, and turns whatever ends it
-/// into a message and an exit code.
+/// The entry point of `grepvine`: finds the subcommand, resolves its settings, runs it, and
+/// converts any error into a message and an exit code.
 enum CommandLineTool {
     static func run(_ words: [Word], on console: Console) async -> ExitCode {
         do {
@@ -52,7 +52,8 @@ enum CommandLineTool {
                 command: command, values: values, arguments: parser.arguments, console: console))
     }
 
-    /// Whoever asks for help gets it, whatever is wrong with the rest, the environment or a file.
+    /// Detects a help flag before settings are loaded, so that help works despite an invalid
+    /// environment or configuration file.
     private static func help(
         in words: ArraySlice<Word>, of command: Command
     ) -> ArgumentParser.Help? {
@@ -61,7 +62,8 @@ enum CommandLineTool {
         return parser.help
     }
 
-    /// Flags before the command's name belong behind it: other tools take them there.
+    /// Moves flags that precede the command name behind it, since other tools accept them in that
+    /// position.
     private static func commandFirst(_ words: [Word]) -> [Word] {
         var place = 0
         while place < words.count, words[place].hasPrefix("--") {
@@ -74,7 +76,7 @@ enum CommandLineTool {
         return Array(words[place..<rest.startIndex + place] + words[..<place] + rest)
     }
 
-    /// The command that the words begin with, and the words after its name.
+    /// Returns the command named by the leading arguments, and the remaining arguments.
     static func find(_ words: [Word]) throws(Stop) -> (Command, ArraySlice<Word>) {
         if let command = Command.all.first(where: {
             $0.name == words.prefix(2).map(\.description).joined(separator: " ")
@@ -87,10 +89,10 @@ enum CommandLineTool {
         }
         let below = Command.all.map(\.name).filter { $0.hasPrefix(first + " ") }
         if !below.isEmpty {
-            throw Stop("`\(first)` needs another word: \(below.joined(separator: ", "))")
+            throw Stop("`\(first)` requires a subcommand: \(below.joined(separator: ", "))")
         }
         if let name = Command.synonyms[first.lowercased()] {
-            throw Stop("there is no command `\(first)`; `grepvine \(name)` does that")
+            throw Stop("unknown command `\(first)`; did you mean `grepvine \(name)`?")
         }
         let hint = Suggestion.hint(
             for: first, among: Command.all.map(\.name), shown: { "`grepvine \($0)`" })
@@ -98,7 +100,7 @@ enum CommandLineTool {
             "unknown command `\(first)`" + (hint.isEmpty ? "; see `grepvine help`" : hint))
     }
 
-    /// What the file and the environment say, before any flag.
+    /// Loads the settings from the configuration file and the environment; flags are applied later.
     private static func settle(
         _ command: Command, words: ArraySlice<Word>, on console: Console
     ) throws(Stop) -> Values {

@@ -4,10 +4,10 @@ import GrepvineTransport
 
 extension Command {
     static let configShow = Command(
-        "config show", summary: "Print every setting of `serve` with where its value comes from.",
+        "config show", summary: "Show each setting of `serve` and the source of its value.",
         details: [
-            "Takes the flags of `serve`, so that it shows what the same words would do there. "
-                + "With --server it asks a running node instead."
+            "Accepts the flags of `serve` and shows the configuration that they would"
+                + " produce. With --server, shows the settings of a running node instead."
         ]
     ) { invocation in
         let output = invocation.console.output
@@ -27,7 +27,7 @@ extension Command {
     }
 }
 
-/// Settings and their origins as text or JSON.
+/// Formats settings and their sources as a table or JSON.
 enum SettingListing {
     static func table(_ settings: [SettingValue]) -> String {
         let name = settings.map(\.name.count).max() ?? 0

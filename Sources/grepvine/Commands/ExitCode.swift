@@ -1,22 +1,22 @@
-/// What a process answers to whoever started it.
+/// The exit status of the `grepvine` process.
 struct ExitCode: RawRepresentable, Hashable, Sendable {
-    /// That of another program, when `lock` has run one.
+    /// One of the codes below, or the exit status of the child process of `lock`.
     let rawValue: Int32
 
     static let success = ExitCode(rawValue: 0)
-    /// The answer is no: no match, no such key.
+    /// A negative result, such as no match or no such key.
     static let negative = ExitCode(rawValue: 1)
-    /// Used wrongly, or failed.
+    /// A usage error or other failure.
     static let failure = ExitCode(rawValue: 2)
-    /// Part of the answer is missing.
+    /// The result is incomplete.
     static let partial = ExitCode(rawValue: 3)
-    /// No node answered.
+    /// No node could be reached.
     static let unreachable = ExitCode(rawValue: 4)
 }
 
-/// Why a command ends before its work is done.
+/// An error that ends a command, with the message to print and the exit code.
 struct Stop: Error, Hashable {
-    /// One line for stderr, without the program's name.
+    /// One line for standard error, without the `grepvine:` prefix.
     let message: String
     let code: ExitCode
 

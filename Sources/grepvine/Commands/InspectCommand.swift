@@ -5,10 +5,10 @@ import GrepvineTransport
 extension Command {
     static let inspect = Command(
         "inspect", arguments: "PATH…", arity: 1...1_000,
-        summary: "Show what files of a data directory hold, and whether they are sound.",
+        summary: "Summarise and verify the files of a data directory.",
         details: [
-            "PATH is a data directory or a file of it. Every checksum is looked at, and nothing is"
-                + " changed. Exit code 1 says that something is damaged."
+            "PATH is a data directory or one of its files. Every checksum is verified and"
+                + " nothing is modified. Exit code 1 means that data is corrupt or missing."
         ]
     ) { invocation in
         var reports: [RecordFileReport] = []
@@ -34,7 +34,7 @@ extension Command {
             }
             look { () throws(StateError) in try RecordFileReport.checkMarks(at: path) }
             guard reports.count > before || !isSound else {
-                throw Stop("there are no records in \(path)")
+                throw Stop("no records found in \(path)")
             }
         }
         invocation.console.output.write(
@@ -45,7 +45,7 @@ extension Command {
     }
 }
 
-/// Files of records as a table for people or JSON for programs.
+/// Formats reports on write-ahead log files as a table or JSON.
 enum InspectListing {
     static func table(_ reports: [RecordFileReport]) -> String {
         let rows = reports.map { report in
@@ -56,7 +56,7 @@ enum InspectListing {
             ]
         }
         return TextTable.text(
-            [["file", "state", "latest", "values", "deletes", "notes", "used", "bytes", "node"]]
+            [["file", "state", "latest", "values", "deletes", "metadata", "used", "bytes", "node"]]
                 + rows,
             leftAligned: 3)
     }
@@ -66,13 +66,13 @@ enum InspectListing {
     private static func state(_ report: RecordFileReport) -> String {
         if let first = report.damaged.first {
             let more = report.damaged.count - 1
-            return "damaged at \(first.lowerBound)" + (more > 0 ? " and \(more) more" : "")
+            return "corrupt at \(first.lowerBound)" + (more > 0 ? " and \(more) more" : "")
         }
-        if report.missing > 0 { return "lacks its last \(report.missing) bytes" }
-        return report.torn > 0 ? "torn end" : "sound"
+        if report.missing > 0 { return "truncated by \(report.missing) bytes" }
+        return report.torn > 0 ? "torn tail" : "valid"
     }
 
-    /// One object for each file.
+    /// Returns one line of JSON per file.
     static func json(_ reports: [RecordFileReport]) -> String {
         reports.map { report in
             JSONWriter.line { json in
@@ -81,13 +81,13 @@ enum InspectListing {
                 json.member("serial", report.serial)
                 json.member("values", report.values)
                 json.member("deletes", report.deletes)
-                json.member("notes", report.notes)
+                json.member("metadata", report.notes)
                 json.member("used", report.used)
                 json.member("bytes", report.size)
                 json.member("latest_ms", report.latest.milliseconds)
                 json.member("torn", report.torn)
                 json.member("missing", report.missing)
-                json.objects("damaged", of: report.damaged) { json, range in
+                json.objects("corrupt", of: report.damaged) { json, range in
                     json.member("offset", range.lowerBound)
                     json.member("bytes", range.count)
                 }

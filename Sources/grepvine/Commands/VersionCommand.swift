@@ -10,7 +10,7 @@ extension Command {
     }
 }
 
-/// Raised by a release, together with the change log.
+/// The version of `grepvine`. Each release updates it together with the change log.
 enum ToolVersion {
     static let number = "0.1.0"
 }

@@ -1,7 +1,7 @@
 import Glibc
 
-/// One word of a command line: any bytes but NUL. Most words are text; keys, values and names of
-/// files need not be, and stay what they are.
+/// A command-line argument or environment value as raw bytes (any except NUL). Keys, values and
+/// file names need not be UTF-8, so the bytes are preserved exactly.
 struct Word: Hashable, Sendable {
     let bytes: [UInt8]
 
@@ -14,7 +14,7 @@ struct Word: Hashable, Sendable {
         bytes = Array(UnsafeRawBufferPointer(start: pointer, count: strlen(pointer)))
     }
 
-    /// Nil when it is not UTF-8.
+    /// The argument as a string; nil if it is not valid UTF-8.
     var text: String? { String(validating: bytes, as: UTF8.self) }
 
     var isEmpty: Bool { bytes.isEmpty }
@@ -27,13 +27,13 @@ struct Word: Hashable, Sendable {
 extension Word: ExpressibleByStringInterpolation, CustomStringConvertible {
     init(stringLiteral text: String) { self.init(text) }
 
-    /// For messages: with a replacement character for what is not UTF-8.
+    /// The argument for use in messages, with invalid UTF-8 replaced by U+FFFD.
     var description: String { String(decoding: bytes, as: UTF8.self) }
 }
 
 extension [Word] {
-    /// The words that this process was called with, but for its own name. Swift's own list of them
-    /// repairs what is not UTF-8, and then another key is written than the one that was named.
+    /// The arguments of this process, without the executable's name. `CommandLine.arguments` is
+    /// avoided because it repairs invalid UTF-8, which would silently change a binary key.
     static var ofProcess: [Word] {
         var words: [Word] = []
         var index = 1

@@ -1,15 +1,16 @@
 import Glibc
 import GrepvineTransport
 
-/// Everything around the process that a command may touch, so that tests can stand in for it.
+/// A command's access to its process environment: output streams, environment variables, host name
+/// and files. Tests substitute their own.
 struct Console: Sendable {
-    /// Data goes here, messages never.
+    /// Standard output, for data only.
     let output: Output
-    /// Messages go here, data never.
+    /// Standard error, for diagnostics only.
     let errors: Output
     let variables: [String: Word]
     let hostName: String
-    /// Bytes of a file, for `--config` and for values given as `@FILE`.
+    /// Reads an entire file, for `--config` and `@FILE` arguments.
     let readFile: @Sendable (Word) throws(Stop) -> [UInt8]
 
     init(
@@ -23,7 +24,7 @@ struct Console: Sendable {
         self.readFile = readFile
     }
 
-    /// The real one.
+    /// Returns the console of the running process.
     static func process() -> Console {
         Console(
             output: Output(descriptor: STDOUT_FILENO),
@@ -31,13 +32,14 @@ struct Console: Sendable {
             hostName: HostName.own, readFile: FileBytes.read)
     }
 
-    /// One message line, at once.
+    /// Writes one line to standard error and flushes it.
     func say(_ message: String) {
         errors.write(message + "\n")
         _ = errors.flush()
     }
 
-    /// Whether data should be coloured. The flag decides; then NO_COLOR, CLICOLOR_FORCE and TERM.
+    /// Returns whether to colour the output. `--color` takes precedence, then NO_COLOR,
+    /// CLICOLOR_FORCE and TERM.
     func usesColor(_ choice: String, evenOffTerminal: Bool = false) -> Bool {
         switch choice {
         case "always": return true

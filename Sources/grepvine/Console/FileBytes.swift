@@ -1,8 +1,8 @@
 import Glibc
 
-/// Whole files, read with a bound.
+/// Reads entire files into memory, up to a size limit.
 enum FileBytes {
-    /// Larger than any configuration file or value.
+    /// The default size limit, 512 MiB: larger than any configuration file or value.
     static let largest = 512 << 20
 
     static func read(_ path: Word) throws(Stop) -> [UInt8] {
@@ -12,11 +12,13 @@ enum FileBytes {
         }
     }
 
+    /// The reason why a file could not be read.
     struct Refusal: Error, Hashable {
         let reason: String
     }
 
-    /// Reads to the end, whatever size the file claimed to have: it may be growing.
+    /// Reads until end of file rather than trusting the reported size, because the file may be
+    /// growing.
     static func read(_ path: [UInt8], limit: Int) -> Result<[UInt8], Refusal> {
         let file = path.withPath { open($0, O_RDONLY | O_CLOEXEC) }
         guard file >= 0 else { return .failure(Refusal(reason: systemError)) }
@@ -38,14 +40,14 @@ enum FileBytes {
             bytes += chunk[..<count]
             guard bytes.count <= limit else {
                 return .failure(
-                    Refusal(reason: "larger than the limit of \(ByteText.text(limit))"))
+                    Refusal(reason: "file size exceeds the limit of \(ByteText.text(limit))"))
             }
         }
     }
 }
 
 extension [UInt8] {
-    /// As a path for the system: names of files need not be text.
+    /// Calls `body` with these bytes as a NUL-terminated C path. File names need not be UTF-8.
     func withPath<Answer>(_ body: (UnsafePointer<CChar>) -> Answer) -> Answer {
         (self + [0]).withUnsafeBytes { body($0.assumingMemoryBound(to: CChar.self).baseAddress!) }
     }

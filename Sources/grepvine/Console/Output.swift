@@ -1,17 +1,18 @@
 import Glibc
 import GrepvineTransport
 
-/// A buffered stream of bytes to a descriptor, or into memory for tests. One task writes.
+/// A buffered output stream that writes to a file descriptor, or to memory in tests. It has a
+/// single writer.
 ///
-/// `@unchecked Sendable`: the buffer and the flags are only touched under `lock`.
+/// `@unchecked Sendable`: the buffer and the flags are only accessed under `lock`.
 final class Output: @unchecked Sendable {
-    /// Whether a person is likely to be looking.
+    /// Whether the stream is connected to a terminal.
     let isTerminal: Bool
     private let descriptor: Int32?
     private let lock = Lock()
     private var pending: [UInt8] = []
     private var hasFailed = false
-    /// The reader wanted no more, as `head` does: that is no failure.
+    /// Whether the reader closed the pipe early (EPIPE), as `head` does. This is not an error.
     private var isReaderGone = false
 
     private static let bufferSize = 64 << 10
@@ -21,16 +22,16 @@ final class Output: @unchecked Sendable {
         isTerminal = isatty(descriptor) == 1
     }
 
-    /// Keeps everything for `written`.
+    /// Creates an in-memory stream, whose contents are available as `written`.
     init(isTerminal: Bool) {
         descriptor = nil
         self.isTerminal = isTerminal
     }
 
-    /// What an output without a descriptor was given.
+    /// The bytes written to an in-memory stream.
     var written: [UInt8] { lock.withLock { pending } }
 
-    /// Nobody reads on: the rest need not be made.
+    /// Whether a write has failed, so that the caller can stop producing output.
     var isClosed: Bool { lock.withLock { hasFailed } }
 
     func write(_ text: String) { write(bytes: text.utf8) }
@@ -42,7 +43,8 @@ final class Output: @unchecked Sendable {
         }
     }
 
-    /// False when the device is full or broken: the data is not whole.
+    /// Writes out the buffer. Returns false if output was lost to an error other than a broken
+    /// pipe.
     func flush() -> Bool {
         lock.withLock {
             drain()

@@ -1,9 +1,10 @@
 import FoundationEssentials
 import Glibc
 
-/// What the operating system says about this process.
+/// The environment variables and clocks of the running process.
 enum ProcessFacts {
-    /// Values are any bytes, which only C gives as they are.
+    /// The environment variables. Values are read with `getenv`, which preserves bytes that are not
+    /// UTF-8.
     static var environment: [String: Word] {
         ProcessInfo.processInfo.environment.reduce(into: [:]) { variables, pair in
             let bytes: UnsafeMutablePointer<CChar>? = getenv(pair.key)
@@ -11,14 +12,14 @@ enum ProcessFacts {
         }
     }
 
-    /// Since 1970.
+    /// Wall-clock time in milliseconds since the Unix epoch.
     static var wallMilliseconds: Int64 {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
     }
 
-    /// Only differences mean anything.
+    /// Monotonic time in nanoseconds since an arbitrary origin.
     static var monotonicNanoseconds: Int64 {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
@@ -26,5 +27,5 @@ enum ProcessFacts {
     }
 }
 
-/// Why the last call into the system failed, in its words.
+/// The system's message for the current value of `errno`.
 var systemError: String { String(cString: strerror(errno)) }

@@ -1,6 +1,7 @@
-/// Columns of text with two spaces between them.
+/// Formats rows as aligned text columns separated by two spaces.
 enum TextTable {
-    /// The first `leftAligned` columns begin at the same place, the others end there.
+    /// Returns the table with the first `leftAligned` columns aligned left and the others aligned
+    /// right.
     static func text(_ rows: [[String]], leftAligned: Int) -> String {
         let columns = rows.map(\.count).max() ?? 0
         let widths = (0..<columns).map { column in

@@ -4,16 +4,16 @@ import GrepvineDistCore
 extension Command {
     static let grep = Command(
         "grep", arguments: "PATTERN [--files PATH…]", arity: 0...100_000,
-        summary: "Search every document of the cluster, or plain files.",
+        summary: "Search the cluster's values, or local files, for a pattern.",
         details: [
-            "Looks and behaves like ripgrep, with the key in the place of the path; hits are in "
-                + "the order of their keys. Exit codes: 0 something was found, 1 nothing, 2 error, "
-                + "3 part of the cluster could not be searched, which standard error names.",
-            "Patterns have RE2's syntax: no back references, no look-around, linear time. A "
-                + "document with a NUL byte is searched up to there, as ripgrep does; -a searches "
-                + "it as text.",
-            "With --files it searches files as `rg -uu --sort path` does: hidden and ignored ones "
-                + "too, in the order of their paths.",
+            "Flags and output follow ripgrep, with keys in place of paths; results are"
+                + " sorted by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
+                + " partitions could not be searched (listed on standard error).",
+            "Patterns use RE2 syntax and match in linear time; backreferences and"
+                + " look-around are not supported. As in ripgrep, the search of a document"
+                + " stops at its first NUL byte; use -a to search binary data as text.",
+            "With --files, searches local files like `rg -uu --sort path`: in path order,"
+                + " including hidden and ignored files.",
         ],
         refusals: GrepRefusals.reasons
     ) { invocation in
@@ -34,7 +34,7 @@ extension Command {
     }
 }
 
-/// One search, printed as it comes in.
+/// Runs one cluster grep and prints the hits as they arrive.
 struct GrepRun {
     private let request: GrepRequest
     private let console: Console
@@ -54,7 +54,7 @@ struct GrepRun {
             case .hit(let hit):
                 printer.print(hit, to: &bytes)
                 show(&bytes)
-                // Nobody reads on: leaving the loop stops the search everywhere.
+                // The output is closed. Leaving the loop cancels the search on all nodes.
                 if console.output.isClosed { return .success }
             case .summary(let last): summary = last
             }
@@ -70,7 +70,7 @@ struct GrepRun {
         return verdict.code
     }
 
-    /// At once on a terminal, in large pieces elsewhere.
+    /// Writes out `bytes`, flushing immediately only on a terminal.
     private func show(_ bytes: inout [UInt8]) {
         if !request.isQuiet { console.output.write(bytes: bytes) }
         bytes.removeAll(keepingCapacity: true)

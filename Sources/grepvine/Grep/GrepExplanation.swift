@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineSearch
 
-/// `grep --explain`: the plan, and what it came to on each node.
+/// Implements `grep --explain`: prints the trigram query plan and each node's search statistics.
 struct GrepExplanation {
     private let query: GrepQuery
     private let console: Console
@@ -38,7 +38,7 @@ struct GrepExplanation {
 
     static func table(_ searches: [NodeSearch]) -> String {
         let head = [
-            "node", "segments", "units", "candidates", "bytes indexed", "read", "ruled out",
+            "node", "segments", "blocks", "candidates", "bytes indexed", "scanned", "skipped",
             "documents", "ms",
         ]
         let rows = searches.map { search in

@@ -1,4 +1,5 @@
-/// ripgrep's colours: path magenta, line number green, match bold red.
+/// ANSI escape sequences for ripgrep's default colours: path magenta, line number green, match bold
+/// red.
 enum GrepPaint {
     static let reset = Array("\u{1b}[0m".utf8)
     static let key = Array("\u{1b}[0m\u{1b}[35m".utf8)

@@ -1,17 +1,18 @@
 import GrepvineDistCore
 
-/// Prints hits byte for byte as ripgrep 13 prints files, with the key in the path's place.
+/// Prints grep hits byte for byte in the format of ripgrep 13, with the key in place of the path.
 struct GrepPrinter {
     let style: GrepStyle
     private(set) var statistics = GrepStatistics()
     private var hasPrintedLines = false
-    /// What was printed of a document that comes in pieces.
+    /// The state of the document being printed, while more of its hits are to come.
     private var begun: Begun?
     private let linePrinter: LinePrinter
     private let json = GrepJSON()
 
+    /// Running totals for a document whose hits arrive in several batches.
     private struct Begun {
-        /// The line that would follow without a gap.
+        /// The line number that would continue the current group without a separator.
         var nextLine: Int
         var matchingLines = 0
         var matches = 0
@@ -23,8 +24,9 @@ struct GrepPrinter {
         linePrinter = LinePrinter(style)
     }
 
-    /// Appends what the hit looks like, or a piece of it: a long document's lines come as they are
-    /// found. Somebody may have named this document, so that it was searched whatever it holds.
+    /// Appends the formatted hit to `bytes`. A large document arrives as several hits, and `isLast`
+    /// marks the final one. `isExplicit` means that the file was given on the command line, so it
+    /// was searched even if binary.
     mutating func print(
         _ hit: DocumentHit, isNamed: Bool = false, isLast: Bool = true, to bytes: inout [UInt8]
     ) {
@@ -54,7 +56,8 @@ struct GrepPrinter {
         begun = isLast ? nil : document
     }
 
-    /// Appends what follows the last hit. `elapsed` is the time that the whole search took.
+    /// Appends the JSON summary or the `--stats` output. `elapsed` is the duration of the entire
+    /// search.
     mutating func finish(
         _ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]
     ) {
@@ -102,7 +105,7 @@ struct GrepPrinter {
         bytes += separator + style.lineEnd
     }
 
-    /// Why there are no more lines of a document that holds a NUL byte.
+    /// Appends ripgrep's notice for a binary document, which explains why no more lines follow.
     private mutating func printBinary(
         _ key: Key, at offset: Int, isCut: Bool, to bytes: inout [UInt8]
     ) {

@@ -1,16 +1,16 @@
 import GrepvineDistCore
 import GrepvineSearch
 
-/// What the flags of `grep` ask for: a query, and how to show its hits.
+/// The parsed command line of `grep`: the query and the output style.
 struct GrepRequest {
     var query: GrepQuery
     var style: GrepStyle
-    /// Only the exit code matters.
+    /// Whether to print nothing and report the result only by the exit code (`--quiet`).
     let isQuiet: Bool
-    /// Nil when the cluster is searched.
+    /// The local files to search; nil for a cluster search.
     let files: FileSelection?
 
-    /// `arguments` may begin with the pattern, unless `-e` or `-f` gave some.
+    /// The first of `arguments` is the pattern, unless `-e` or `-f` was given.
     init(
         _ values: Values, arguments: [Word], console: Console
     ) throws(Stop) {
@@ -19,27 +19,27 @@ struct GrepRequest {
         isQuiet = values.toggle("quiet")
         if values.toggle("files") {
             guard values.optionalInteger("limit") == nil else {
-                throw Stop("--limit is for the cluster; with --files, -m limits each file")
+                throw Stop("--limit cannot be used with --files; use -m to limit the matches per file")
             }
-            for flag in ["cursor", "max-bytes", "max-answer"]
+            for flag in ["cursor", "max-bytes", "max-reply-bytes"]
             where values.optionalText(flag) != nil {
-                throw Stop("--\(flag) is for the cluster; files are searched in one go")
+                throw Stop("--\(flag) cannot be used with --files")
             }
             guard !values.toggle("explain") else {
-                throw Stop("--explain is for the cluster; files are read as they are")
+                throw Stop("--explain cannot be used with --files")
             }
             guard values.texts("at-least").isEmpty else {
-                throw Stop("--at-least is for the cluster; files have no versions")
+                throw Stop("--at-least cannot be used with --files")
             }
             files = FileSelection(values, paths: arguments.map(\.bytes))
         } else if let flag = ["max-depth", "max-filesize"].first(where: {
             values.optionalText($0) != nil
         }) {
-            throw Stop("--\(flag) is about files; it needs --files")
+            throw Stop("--\(flag) requires --files")
         } else if let extra = arguments.first {
             throw Stop(
-                "unexpected argument `\(extra)`: the whole cluster is searched; --prefix and "
-                    + "--glob narrow it down, and --files searches files")
+                "unexpected argument `\(extra)`; use --prefix or --glob to select keys,"
+                    + " or --files to search local files")
         } else {
             files = nil
         }
@@ -62,7 +62,7 @@ struct GrepRequest {
             for (index, line) in lines.enumerated() where index < lines.count - 1 || !line.isEmpty {
                 let line = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
                 guard let text = String(validating: line, as: UTF8.self) else {
-                    throw Stop("\(path): line \(index + 1) is not UTF-8")
+                    throw Stop("\(path): line \(index + 1) is not valid UTF-8")
                 }
                 patterns.append(text)
             }
@@ -70,10 +70,11 @@ struct GrepRequest {
         if patterns.isEmpty, values.texts("file").isEmpty {
             guard let first = arguments.popFirst() else {
                 throw Stop(
-                    "no pattern given; -l '' lists all documents with text that the filters leave")
+                    "no pattern given; use -l '' to list all text documents that match"
+                        + " the filters")
             }
             guard let text = first.text else {
-                throw Stop("the pattern `\(first)` is not UTF-8")
+                throw Stop("the pattern `\(first)` is not valid UTF-8")
             }
             patterns = [text]
         }
@@ -90,7 +91,7 @@ struct GrepRequest {
             query.options.isLiteral = isLiteral
         } else {
             let branches = patterns.map { "(?:\(isLiteral ? escaped($0) : $0))" }
-            // A class that holds nothing: no patterns match no line.
+            // An empty pattern list becomes an empty character class, which matches no line.
             let joined = branches.isEmpty ? "[^\\x00-\\x{10FFFF}]" : branches.joined(separator: "|")
             query = GrepQuery(wholeLines ? "^(?:\(joined))$" : joined)
         }
@@ -107,7 +108,7 @@ struct GrepRequest {
         query.limit = values.optionalInteger("limit")
         query.cursor = values.optionalText("cursor")
         query.maxBytes = values.optionalByteCount("max-bytes")
-        query.maxAnswer = values.optionalByteCount("max-answer")
+        query.maxAnswer = values.optionalByteCount("max-reply-bytes")
         query.limitPerDocument = values.optionalInteger("max-count")
         return query
     }
@@ -139,20 +140,21 @@ struct GrepRequest {
         for text in values.words("at-least") {
             guard let one = GrepQuery.Seen(text.bytes) else {
                 throw Stop(
-                    "--at-least: `\(text)` is no KEY=VERSION: write the version as Grepvine "
-                        + "printed it")
+                    "--at-least: invalid value `\(text)`; expected KEY=VERSION, with the"
+                        + " version exactly as grepvine printed it")
             }
             seen.append(one)
         }
         return seen
     }
 
-    /// Counting wins over listing keys, as it does in ripgrep.
+    /// Selects the output format. Counting takes precedence over listing keys, as in ripgrep.
     private mutating func settleForm(_ values: Values) throws(Stop) {
         let counts = values.toggle("count") || values.toggle("count-matches")
         let keys = values.toggle("files-with-matches") || values.toggle("files-without-match")
         if values.toggle("json") {
-            if counts || keys { throw Stop("--json cannot be used with counts or lists of keys") }
+            if counts || keys { throw Stop("--json cannot be used with --count, --count-matches,"
+                + " --files-with-matches or --files-without-match") }
             style.form = .json
         } else if counts {
             let countsMatches = values.toggle("count-matches") || style.onlyMatching
@@ -173,7 +175,8 @@ struct GrepRequest {
         style.hasContext = query.before > 0 || query.after > 0
     }
 
-    /// What is found by walking is skipped, as in ripgrep.
+    /// Selects how binary documents are handled. By default they are skipped, like files that
+    /// ripgrep finds in a directory.
     private mutating func settleBinary(_ values: Values) {
         if values.toggle("text") {
             query.binary = .isText
@@ -181,11 +184,11 @@ struct GrepRequest {
             query.binary = values.toggle("binary") ? .isReported : .isSkipped
         }
         style.skipsBinary = query.binary == .isSkipped
-        // JSON Lines say where the NUL byte is and hold all hits.
+        // JSON output contains all hits and reports the offset of the NUL byte.
         if query.binary == .isReported, style.form == .json { query.binary = .endsLines }
     }
 
-    /// The pattern that matches exactly this text.
+    /// Escapes `text` so that it matches literally in a regular expression.
     static func escaped(_ text: String) -> String {
         String(
             text.flatMap { letter -> [Character] in

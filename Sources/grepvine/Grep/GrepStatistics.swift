@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// What was found and printed, for `--stats` and the summary of JSON Lines.
+/// Totals of matches and printed bytes, for `--stats` and the JSON summary.
 struct GrepStatistics: Hashable, Sendable {
     private(set) var documents = 0
     private(set) var matchingLines = 0
@@ -15,10 +15,11 @@ struct GrepStatistics: Hashable, Sendable {
         printed += bytes
     }
 
-    /// ripgrep's lines, of which the two with times can never be equal.
+    /// Appends the `--stats` output in ripgrep's format. Both timing lines show the total elapsed
+    /// time.
     func append(_ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]) {
         let time = GrepJSON.seconds(elapsed)
-        // Who asks only for counts or keys is not told of each match.
+        // Queries for line counts or keys do not count individual matches, so that line is omitted.
         let matches = matches == 0 && matchingLines > 0 ? "" : "\n\(matches) matches"
         bytes +=
             """

@@ -1,5 +1,5 @@
 extension GrepStyle {
-    /// What the flags ask for, but for the form.
+    /// Builds the style from the command's flags. `GrepRequest` sets the output format afterwards.
     init(_ values: Values, _ console: Console, _ files: FileSelection?) {
         self.init()
         let isTerminal = console.output.isTerminal
@@ -37,7 +37,8 @@ extension GrepStyle {
         if values.toggle("no-context-separator") { groupSeparator = nil }
     }
 
-    /// With `\t`, `\n`, `\r`, `\0`, `\\` and `\xHH` as in ripgrep; anything else stays as it is.
+    /// Expands `\t`, `\n`, `\r`, `\0`, `\\` and `\xHH` as ripgrep does, and leaves other sequences
+    /// unchanged.
     static func unescaped(_ text: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = []
         var rest = text[...]

@@ -1,11 +1,12 @@
-/// How hits are shown.
+/// The output options of `grep`, which correspond to ripgrep's flags.
 struct GrepStyle: Hashable, Sendable {
+    /// The kind of output printed for each matching document.
     enum Form: Hashable, Sendable {
-        /// Lines, with what was asked for around and inside them.
+        /// Matching lines and any context lines.
         case lines
-        /// How many lines match in each document.
+        /// The number of matching lines in each document.
         case counts
-        /// How many matches are in each document, several per line.
+        /// The number of matches in each document, counting every match on a line.
         case matchCounts
         /// Only the keys.
         case keys
@@ -15,39 +16,39 @@ struct GrepStyle: Hashable, Sendable {
 
     var form = Form.lines
     var showsKeys = true
-    /// Each key once, above its lines.
+    /// Prints each key once, above its lines (`--heading`).
     var heading = false
     var lineNumbers = false
-    /// Where on its line the first match begins, in bytes from 1.
+    /// Prints the 1-based byte column of the first match on each line (`--column`).
     var columns = false
-    /// Where in the document the line begins, or the match with `onlyMatching`.
+    /// Prints the byte offset in the document of each line, or of each match with `onlyMatching`.
     var offsets = false
     var color = false
-    /// What matched, one per line, instead of the line.
+    /// Prints only the matched text, one match per line (`-o`).
     var onlyMatching = false
-    /// The line once for each of its matches.
+    /// Prints a line once for each match in it (`--vimgrep`).
     var perMatch = false
-    /// Without white space at the start of lines.
+    /// Removes leading whitespace from lines (`--trim`).
     var trims = false
-    /// Context was asked for, so groups of lines are told apart.
+    /// Whether context lines were requested, in which case groups of lines are separated.
     var hasContext = false
-    /// Lines of more bytes are left out.
+    /// Lines longer than this many bytes are omitted (`--max-columns`).
     var maxColumns: Int?
-    /// Lines longer than `maxColumns` still have their beginning shown.
+    /// Prints the beginning of lines longer than `maxColumns` instead of omitting them.
     var previewsLongLines = false
-    /// A NUL byte instead of what follows a key.
+    /// Prints a NUL byte after each key instead of the usual separator (`--null`).
     var endsKeysWithNUL = false
     var endsLinesWithCRLF = false
     var statistics = false
-    /// The search of a document ended where its NUL byte was noticed.
+    /// Whether the search of a document stops at its first NUL byte.
     var skipsBinary = true
     var matchSeparator = Array(":".utf8)
     var contextFieldSeparator = Array("-".utf8)
-    /// Between groups of lines; nil for nothing.
+    /// The separator between non-adjacent groups of lines; nil for none.
     var groupSeparator: [UInt8]? = Array("--".utf8)
 
-    /// ripgrep looks for matches within lines only when something shows them, and then says how
-    /// many are in a line that it leaves out.
+    /// Whether the output depends on individual matches within a line. Only then does ripgrep
+    /// include the number of matches in its notice for an omitted long line.
     var showsMatches: Bool { color || columns || onlyMatching || perMatch || statistics }
 
     var lineEnd: [UInt8] { endsLinesWithCRLF ? [0x0d, 0x0a] : [0x0a] }

@@ -1,9 +1,10 @@
 import GrepvineDistCore
 
-/// What a finished grep answers: its exit code, and what must be said aloud (G2).
+/// The exit code and warnings of a finished grep. An incomplete result is always reported as such
+/// (G2).
 struct GrepVerdict: Hashable {
     let code: ExitCode
-    /// Lines for stderr.
+    /// Warnings for standard error, one per line.
     let messages: [String]
 
     init(_ code: ExitCode, _ messages: [String]) {
@@ -11,20 +12,23 @@ struct GrepVerdict: Hashable {
         self.messages = messages
     }
 
+    /// Derives the outcome from a grep's summary.
+    ///
     /// - Parameters:
-    ///   - query: whose limits were reached; nil when nobody wants to know.
-    ///   - isTerminal: a person reads this, who would rather ask for more than copy a long cursor.
+    ///   - query: The query, used to name the limit that was reached; nil suppresses that warning.
+    ///   - isTerminal: Omits the cursor, since an interactive user would rather raise the limit
+    ///     than copy it.
     init(
         _ summary: GrepSummary, foundSomething: Bool, query: GrepQuery?, isTerminal: Bool = false
     ) {
         let cursor = isTerminal ? nil : summary.cursor
-        let next = cursor.map { "; go on with --cursor \($0)" } ?? ""
+        let next = cursor.map { "; continue with --cursor \($0)" } ?? ""
         var messages: [String] = []
         if !summary.isComplete {
             messages.append("incomplete: \(Self.gap(summary))\(summary.deadlinePassed ? next : "")")
         }
         if summary.limitReached, let query {
-            messages.append("stopped at \(Self.limits(of: query)): there are more hits\(next)")
+            messages.append("stopped at \(Self.limits(of: query)): more results are available\(next)")
         }
         self.messages = messages
         if !summary.isComplete {
@@ -34,33 +38,34 @@ struct GrepVerdict: Hashable {
         }
     }
 
-    /// What is missing, and why.
+    /// Describes which partitions were not fully searched, and why.
     private static func gap(_ summary: GrepSummary) -> String {
         let reasons = GrepSummary.Reason.allCases.filter(summary.reasons.contains).map { reason in
             switch reason {
-            case .unreachable: "no live owner in sync"
-            case .deadline: "the deadline passed (--timeout)"
+            case .unreachable: "no live replica is in sync"
+            case .deadline: "timed out (--timeout)"
             case .bytes:
-                "a node looked at as many bytes as it may (--max-bytes), or one document has more"
-                    + " lines than an answer takes"
-            case .overloaded: "the owners run as many searches as they take"
+                "a node reached its scan limit (--max-bytes), or one document's hits"
+                    + " exceed the reply size limit"
+            case .overloaded: "the replicas are running too many searches"
             case .stale:
-                "their live owners may have missed writes, or lack what was seen (--at-least)"
+                "the live replicas may have missed writes, or lack the version given by"
+                    + " --at-least"
             }
         }
         let count = summary.missing.count
-        return "\(count) partition\(count == 1 ? "" : "s") not searched to the end: "
+        return "\(count) partition\(count == 1 ? "" : "s") not fully searched: "
             + reasons.joined(separator: "; ") + ": "
             + ranges(summary.missing.map { Int($0.number) })
     }
 
     private static func limits(of query: GrepQuery) -> String {
         let lines = query.limit.map { "--limit \($0)" }
-        let bytes = query.maxAnswer.map { "--max-answer \(ByteText.text($0))" }
+        let bytes = query.maxAnswer.map { "--max-reply-bytes \(ByteText.text($0))" }
         return [lines, bytes].compactMap(\.self).joined(separator: " or ")
     }
 
-    /// `3-9, 14`: ascending, neighbours joined.
+    /// Formats numbers as ascending ranges: `3-9, 14`.
     static func ranges(_ numbers: [Int]) -> String {
         var runs: [ClosedRange<Int>] = []
         for number in numbers.sorted() {

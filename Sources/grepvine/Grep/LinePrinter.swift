@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// Prints one line of a hit: what stands before it, its text, its matches in colour.
+/// Prints one line of a grep hit: the key, line number and other prefix fields, then the text with
+/// matches highlighted.
 struct LinePrinter {
     private let style: GrepStyle
 
@@ -58,7 +59,7 @@ struct LinePrinter {
         if style.offsets { printPlain(offset, separator, to: &bytes) }
     }
 
-    /// A field that has no colour of its own is set apart all the same.
+    /// Prints a numeric field that has no colour. ripgrep still surrounds it with reset sequences.
     private func printPlain(_ number: Int, _ separator: [UInt8], to bytes: inout [UInt8]) {
         if style.color { bytes += GrepPaint.reset }
         bytes += String(number).utf8
@@ -66,14 +67,15 @@ struct LinePrinter {
         bytes += separator
     }
 
-    /// `matches` in the indexes of `text`. The end of the line is written whatever the text has.
+    /// Prints `text` and a line terminator, even if `text` has none. `matches` are ranges of
+    /// indexes into `text`.
     private func printText(
         _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
         let paints = style.color && !matches.isEmpty
         let trimmed = trimmed(text)
-        // Painted lines are measured before they are trimmed.
+        // Highlighted lines are checked against `--max-columns` before trimming, as in ripgrep.
         if let limit = style.maxColumns, limit > 0, (paints ? text : trimmed).count > limit {
             return printLong(paints ? text : trimmed, line, matches, to: &bytes)
         }
@@ -100,7 +102,7 @@ struct LinePrinter {
         return style.endsLinesWithCRLF && rest.last == 13 ? rest.dropLast() : rest
     }
 
-    /// Neighbours that touch are painted as one.
+    /// Appends `text` with its matches highlighted. Adjacent matches share one escape sequence.
     private func paint(
         _ text: ArraySlice<UInt8>, _ matches: [Range<Int>], to bytes: inout [UInt8]
     ) {
@@ -126,7 +128,7 @@ struct LinePrinter {
 }
 
 extension LinePrinter {
-    /// What stands for a line of more than the most columns.
+    /// Prints the placeholder or preview for a line longer than `--max-columns`.
     private func printLong(
         _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
@@ -158,15 +160,16 @@ extension LinePrinter {
 }
 
 extension DocumentHit.Line {
-    /// The text with the line feed that follows it.
+    /// The line's text, including its line feed if it has one.
     var bytes: ArraySlice<UInt8> { hasLineFeed ? (text + [.lineFeed])[...] : text[...] }
 }
 
-/// Characters as people see them.
+/// Truncates UTF-8 text at grapheme cluster boundaries.
 enum Graphemes {
-    /// The first `count` of them. Bytes that are not UTF-8 count as one each.
+    /// Returns the first `count` grapheme clusters. Text that is not valid UTF-8 is split before
+    /// each non-continuation byte instead.
     static func prefix(_ count: Int, of text: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        // No character is longer than this many bytes in practice: the rest need not be decoded.
+        // In practice no grapheme cluster exceeds 64 bytes, so the rest need not be decoded.
         let head = text.prefix(count < 1 << 20 ? count * 64 : text.count)
         guard let decoded = String(validating: head, as: UTF8.self) else {
             return broken(count, of: text)

@@ -1,6 +1,7 @@
-/// What `-S` asks of patterns: is there a capital among the letters that are looked for?
+/// Detects uppercase literals in a pattern, which make `--smart-case` match case-sensitively.
 enum SmartCase {
-    /// Names of classes and escapes, as in `\S`, `\p{Lu}` and `(?P<Name>`, do not count.
+    /// Returns whether the pattern has an uppercase literal. Escapes and names, as in `\S`,
+    /// `\p{Lu}` and `(?P<Name>`, do not count.
     static func hasCapital(_ pattern: String, _ isLiteral: Bool) -> Bool {
         var rest = pattern[...]
         while let letter = rest.popFirst() {
@@ -15,7 +16,7 @@ enum SmartCase {
         return false
     }
 
-    /// What follows a backslash: one character, and the name or number that belongs to it.
+    /// Skips the character after a backslash, and any class name or code point that belongs to it.
     private static func skipEscape(_ rest: inout Substring) {
         let lengths: [Character: Int] = ["p": 1, "P": 1, "x": 2, "u": 4, "U": 8]
         guard let length = rest.popFirst().flatMap({ lengths[$0] }) else { return }

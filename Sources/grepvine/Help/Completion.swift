@@ -1,4 +1,4 @@
-/// Completion for shells, generated from the tables of commands and settings.
+/// Generates shell completion scripts from the command and setting tables.
 enum Completion {
     static let shells = ["bash", "zsh", "fish"]
 
@@ -11,7 +11,7 @@ enum Completion {
         }
     }
 
-    /// Commands of one word, and first words of the others with what may follow.
+    /// The top-level commands, each with its subcommands if it is a group such as `backup`.
     static var tree: [(word: String, summary: String, below: [Command])] {
         var tree: [(word: String, summary: String, below: [Command])] = []
         for command in Command.all {
@@ -21,13 +21,14 @@ enum Completion {
             } else if let place = tree.firstIndex(where: { $0.word == words[0] }) {
                 tree[place].below.append(command)
             } else {
-                tree.append((words[0], "Commands about \(words[0]).", [command]))
+                tree.append((words[0], "Subcommands of \(words[0]).", [command]))
             }
         }
         return tree
     }
 
-    /// The words that may follow a flag; nil when they are not known, empty for no word at all.
+    /// Returns the values that a flag accepts: empty if it takes no value, nil if they cannot be
+    /// enumerated.
     static func choices(of kind: SettingKind) -> [String]? {
         switch kind {
         case .toggle: []
@@ -41,7 +42,7 @@ enum Completion {
         ["FILE", "DIR"].contains(kind.placeholder)
     }
 
-    /// In single quotes.
+    /// Single-quotes `text` for a shell.
     static func quoted(_ text: String) -> String {
         "'"
             + text.split(separator: "'", omittingEmptySubsequences: false).joined(
@@ -49,7 +50,7 @@ enum Completion {
             + "'"
     }
 
-    /// Up to its first full stop, for one line of a menu.
+    /// Returns the first sentence of `help` without its full stop, for a completion menu.
     static func brief(_ help: String) -> String {
         let end = help.firstRange(of: ". ")?.lowerBound ?? help.endIndex
         let text = help[..<end]
@@ -62,29 +63,29 @@ enum Completion {
 }
 
 extension Command {
-    /// What stands behind its name and flags are files.
+    /// Whether the command's positional arguments are completed as file names.
     var takesFiles: Bool { ["load", "grep", "set", "keyring add"].contains(name) }
 
     static let completion = Command(
         "completion", arguments: "SHELL", arity: 1...1,
-        summary: "Print completion for a shell: bash, zsh or fish.",
-        details: ["`make install` puts all three where the shells look for them."]
+        summary: "Print the completion script for bash, zsh or fish.",
+        details: ["`make install` installs all three scripts in the shells' completion directories."]
     ) { invocation in
         let shell = "\(invocation.arguments[0])"
         guard let script = Completion.script(for: shell) else {
             let shells = Completion.shells.joined(separator: ", ")
-            throw Stop("there is no completion for `\(shell)`; there is for \(shells)")
+            throw Stop("unsupported shell `\(shell)`; supported shells: \(shells)")
         }
         invocation.console.output.write(script)
         return .success
     }
 
-    static let man = Command("man", summary: "Print the page for `man`.") { invocation in
+    static let man = Command("man", summary: "Print the manual page in roff format.") { invocation in
         invocation.console.output.write(ManualPage.text)
         return .success
     }
 
-    /// What other tools call things, and what they are called here.
+    /// Maps command names from other tools to their `grepvine` equivalents, for suggestions.
     static let synonyms = [
         "ls": "keys", "list": "keys", "scan": "keys", "find": "grep", "search": "grep",
         "rg": "grep", "info": "status", "health": "status", "ping": "status", "stats": "status",

@@ -1,6 +1,7 @@
-/// A command line that people can copy, and what it does.
+/// An example command line and its explanation, for help and the manual page.
 struct Example: Hashable, Sendable {
-    /// Behind `grepvine`, as a shell reads it: words without spaces, or in single quotes.
+    /// The arguments after `grepvine` in shell syntax; an argument that contains spaces is
+    /// single-quoted.
     let line: String
     let meaning: String
 
@@ -13,7 +14,7 @@ struct Example: Hashable, Sendable {
 extension Command {
     var examples: [Example] { Self.allExamples[name] ?? [] }
 
-    /// The flags that most people need; empty when there are so few that all are shown.
+    /// The flags shown by `--help`; empty if the command has so few that all are shown.
     var commonFlags: [String] { Self.allCommonFlags[name] ?? [] }
 
     private static let allCommonFlags: [String: [String]] = [
@@ -33,96 +34,96 @@ extension Command {
 
     private static let allExamples: [String: [Example]] = [
         "serve": [
-            Example("serve", "a cluster of one, at once"),
+            Example("serve", "start a single-node cluster"),
             Example(
                 "serve --name a --listen 10.0.0.1 --expect 3 --seeds 10.0.0.1,10.0.0.2,10.0.0.3",
-                "the first of three nodes; the others have the same seeds"),
+                "start the first of three nodes; give the others the same seeds"),
         ],
         "dev": [
-            Example("dev", "three nodes on loopback, until Ctrl-C"),
-            Example("dev --nodes 5 --port 9000", "five, on ports from 9000 up"),
+            Example("dev", "run three nodes on loopback until Ctrl-C"),
+            Example("dev --nodes 5 --port 9000", "run five nodes on ports 9000 to 9004"),
         ],
         "load": [
-            Example("load docs/ README.md", "all files below docs, and one more"),
-            Example("load /srv/wiki --strip /srv/ --prefix en:", "under keys such as en:wiki/home"),
+            Example("load docs/ README.md", "load README.md and all files under docs/"),
+            Example("load /srv/wiki --strip /srv/ --prefix en:", "store /srv/wiki/home under the key en:wiki/home, and so on"),
         ],
         "grep": [
-            Example("grep -i 'time.?out' --prefix logs/", "in documents whose keys begin so"),
+            Example("grep -i 'time.?out' --prefix logs/", "search keys that begin with logs/, ignoring case"),
             Example(
                 "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
-                "keys of JSON documents for which both hold"),
-            Example("grep -n 'func main' --files src/", "in files instead of the cluster"),
+                "list the keys of matching JSON documents that satisfy both conditions"),
+            Example("grep -n 'func main' --files src/", "search local files instead of the cluster"),
         ],
         "keys": [
-            Example("keys --prefix users/", "all keys that begin so"),
-            Example("keys -g '*.json' --count", "how many match"),
+            Example("keys --prefix users/", "list the keys that begin with users/"),
+            Example("keys -g '*.json' --count", "count the keys that match a glob"),
         ],
         "inspect": [
-            Example("inspect /var/lib/grepvine", "all files of records of a node, one a line")
+            Example("inspect /var/lib/grepvine", "verify a node's write-ahead log and print one line per file")
         ],
         "backup create": [
-            Example("backup create /backups/monday", "while the cluster goes on working")
+            Example("backup create /backups/monday", "back up the cluster while it keeps serving requests")
         ],
-        "backup verify": [Example("backup verify /backups/monday", "code 0 when all is sound")],
-        "backup list": [Example("backup list /backups", "when each one began, and what it holds")],
+        "backup verify": [Example("backup verify /backups/monday", "exit with code 0 if the backup is valid")],
+        "backup list": [Example("backup list /backups", "show the start time, state and size of each backup")],
         "restore": [
-            Example("restore /backups/monday --server 10.0.0.9", "into a new, empty cluster")
+            Example("restore /backups/monday --server 10.0.0.9", "restore into a new, empty cluster")
         ],
-        "get": [Example("get greeting", "the value, byte for byte")],
+        "get": [Example("get greeting", "print the exact bytes of the value")],
         "set": [
-            Example("set greeting hello --ttl 10m", "a value that expires"),
-            Example("set report @report.json --type json", "the content of a file"),
-            Example("set listing -", "what stands on standard input"),
+            Example("set greeting hello --ttl 10m", "set a value that expires in ten minutes"),
+            Example("set report @report.json --type json", "store the contents of a file as JSON"),
+            Example("set listing -", "read the value from standard input"),
         ],
         "del": [
-            Example("del greeting", "one key"),
-            Example("del --prefix sessions/ --yes", "all that begin so"),
+            Example("del greeting", "delete one key"),
+            Example("del --prefix sessions/ --yes", "delete all keys that begin with sessions/"),
         ],
-        "ttl": [Example("ttl greeting", "seconds, or never")],
+        "ttl": [Example("ttl greeting", "print the remaining seconds, or `never`")],
         "expire": [
-            Example("expire greeting 10m", "ten minutes from now"),
-            Example("expire greeting never", "it stays"),
+            Example("expire greeting 10m", "expire the key in ten minutes"),
+            Example("expire greeting never", "remove the key's expiry"),
         ],
         "lock": [
-            Example("lock nightly-report -- make report", "one at a time, whatever the machine"),
-            Example("lock --wait 0s nightly-report -- make report", "not at all beside another"),
+            Example("lock nightly-report -- make report", "run the job on only one machine at a time"),
+            Example("lock --wait 0s nightly-report -- make report", "exit immediately if another client holds the lock"),
         ],
-        "status": [Example("status --server 10.0.0.1", "code 0 when all is well")],
-        "members": [Example("members", "as the first node that answers sees them")],
-        "explain": [Example("explain greeting", "owners of the key, preferred first")],
-        "repair": [Example("repair --watch", "until all owners hold the same")],
+        "status": [Example("status --server 10.0.0.1", "exit with code 0 if the cluster is healthy")],
+        "members": [Example("members", "list the members as seen by the first node that replies")],
+        "explain": [Example("explain greeting", "show the key's owners, preferred owner first")],
+        "repair": [Example("repair --watch", "repair and wait until all reachable replicas are in sync")],
         "await-sync": [
-            Example("await-sync --timeout 5m", "before the next node of an upgrade is stopped")
+            Example("await-sync --timeout 5m", "wait before stopping the next node in a rolling upgrade")
         ],
         "config show": [
-            Example("config show --port 9000", "what `serve --port 9000` would run with"),
-            Example("config show --server 10.0.0.1", "what a running node was told"),
+            Example("config show --port 9000", "show the settings that `serve --port 9000` would use"),
+            Example("config show --server 10.0.0.1", "show the settings of a running node"),
         ],
-        "keyring generate": [Example("keyring generate", "a key for a file that only you read")],
-        "keyring list": [Example("keyring list", "which node holds which keys, by name")],
+        "keyring generate": [Example("keyring generate", "print a new key; store it in a file that only you can read")],
+        "keyring list": [Example("keyring list", "show the key IDs on each node")],
         "keyring add": [
-            Example("keyring add @next.key --gossip-key-file gossip.key", "the first step")
+            Example("keyring add @next.key --gossip-key-file gossip.key", "rotation step 1: install the new key")
         ],
         "keyring use": [
-            Example("keyring use aeadffd4 --gossip-key-file gossip.key", "the second step")
+            Example("keyring use aeadffd4 --gossip-key-file gossip.key", "rotation step 2: make the new key primary")
         ],
         "keyring remove": [
-            Example("keyring remove e59470e7 --gossip-key-file next.key", "the last step")
+            Example("keyring remove e59470e7 --gossip-key-file next.key", "rotation step 3: remove the old key")
         ],
         "chaos set": [
-            Example("chaos set --drop 10% --delay 20ms --for 30s", "a bad network for a while")
+            Example("chaos set --drop 10% --delay 20ms --for 30s", "simulate a slow, lossy network for 30 seconds")
         ],
         "chaos partition": [
-            Example("chaos partition --peer n3 --for 30s", "cut off from one peer")
+            Example("chaos partition --peer n3 --for 30s", "block traffic to and from n3 for 30 seconds")
         ],
-        "chaos show": [Example("chaos show", "what is at work now")],
-        "chaos heal": [Example("chaos heal", "everything passes again")],
+        "chaos show": [Example("chaos show", "list the active faults")],
+        "chaos heal": [Example("chaos heal", "remove all faults")],
         "bench": [
-            Example("bench --resp 127.0.0.1:7379 --pipeline 1,16", "a server, as Redis clients"),
-            Example("bench --clients 16", "a cluster, through one node and straight to owners"),
+            Example("bench --resp 127.0.0.1:7379 --pipeline 1,16", "benchmark a Redis-protocol server at pipeline depths 1 and 16"),
+            Example("bench --clients 16", "compare proxy and direct routing on a cluster"),
         ],
-        "version": [Example("version", "the version")],
-        "man": [Example("man > grepvine.1", "a file for `man -l`")],
-        "completion": [Example("completion bash > grepvine", "a file for bash-completion")],
+        "version": [Example("version", "print the version")],
+        "man": [Example("man > grepvine.1", "write a file to view with `man -l`")],
+        "completion": [Example("completion bash > grepvine", "write a script for bash-completion")],
     ]
 }

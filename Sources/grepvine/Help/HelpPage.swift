@@ -1,4 +1,4 @@
-/// Help, generated from the tables of commands and settings.
+/// Generates the `--help` pages from the command and setting tables.
 enum HelpPage {
     private static let width = 100
 
@@ -10,16 +10,15 @@ enum HelpPage {
 
         \(list(Command.all))
 
-        `grepvine help COMMAND` tells more. Every setting can be a flag, a variable that begins
-        with GREPVINE_, or a key in the file that --config names; the first of these that says
-        something wins.
-        Exit codes: 0 done, 1 the answer is no, 2 wrong use or error, 3 part of the answer is
-        missing, 4 no node answered.
+        Run `grepvine help COMMAND` for details. Settings are read from flags, GREPVINE_*
+        environment variables and the --config file, in that order of precedence.
+        Exit codes: 0 success, 1 negative result (such as no match), 2 usage or other error,
+        3 incomplete result, 4 no node reachable.
 
         """
     }
 
-    /// The help page for commands that begin with the same word.
+    /// Returns the help page of a command group such as `backup`.
     static func group(_ commands: [Command]) -> String {
         "Usage: grepvine COMMAND [FLAGS] [ARGUMENTS]\n\n" + list(commands) + "\n"
     }
@@ -30,7 +29,8 @@ enum HelpPage {
             .joined(separator: "\n")
     }
 
-    /// What most people need: examples and the common flags. `--help-all` has everything.
+    /// Returns a command's help page, with examples and its common flags, or all flags for
+    /// `--help-all`.
     static func page(for command: Command, isWhole: Bool = false) -> String {
         var text = "Usage: grepvine \(command.name) [FLAGS] \(command.arguments)".trimmed + "\n\n"
         text += wrapped(command.summary, indent: 0) + "\n"
@@ -48,7 +48,7 @@ enum HelpPage {
         guard common.isEmpty else {
             text += "\nCommon flags:\n" + common.map(entry).joined()
             let rest = settings.count - common.count
-            return text + "\n\(rest) more: grepvine \(command.name) --help-all\n"
+            return text + "\n\(rest) more flags: grepvine \(command.name) --help-all\n"
         }
         for section in Setting.Section.allCases {
             let settings = settings.filter { $0.section == section }
@@ -96,7 +96,7 @@ enum HelpPage {
 }
 
 extension Setting {
-    /// The setting's default and environment variable, in words.
+    /// The setting's default value and environment variable, as shown after its help text.
     var notes: [String] {
         var notes: [String] = []
         if case .text(let text) = fallback, !text.isEmpty { notes.append("default: \(text)") }

@@ -1,4 +1,4 @@
-/// The page for `man`, generated from the tables of commands and settings.
+/// Generates the manual page, in roff, from the command and setting tables.
 enum ManualPage {
     static var text: String {
         var text = """
@@ -10,25 +10,25 @@ enum ManualPage {
             .I COMMAND
             [\\fIFLAGS\\fR] [\\fIARGUMENTS\\fR]
             .SH DESCRIPTION
-            Nodes find one another by gossip, and any of them serves any key. The commands below run
-            nodes, read and write keys, search every document of a cluster, and show how it stands.
+            Nodes discover each other by gossip, and any node can serve any key. The commands below
+            run nodes, read and write keys, search all documents, and report on the cluster's state.
             .SH COMMANDS
 
             """
         text += Command.all.map(entry).joined()
         text += """
             .SH FLAGS
-            A flag that belongs to some commands only names them.
+            A flag that applies to only a few commands lists them in parentheses.
 
             """
         text += Setting.all.map(entry).joined()
         text += """
             .SH ENVIRONMENT
-            Each setting with a variable can be given by it; a flag goes before it, and it goes
-            before the file that \\fB\\-\\-config\\fR names.
+            A setting can also be given by the environment variable listed with its flag. Flags
+            override the environment, which overrides the \\fB\\-\\-config\\fR file.
             .SH EXIT STATUS
-            0 done; 1 the answer is no; 2 wrong use or an error; 3 part of the answer is missing; 4
-            no node answered.
+            0 success; 1 negative result, such as no match; 2 usage or other error; 3 incomplete
+            result; 4 no node reachable.
 
             """
         return text
@@ -57,7 +57,8 @@ enum ManualPage {
 
     private static func paragraph(_ text: String) -> String { escaped(text) + "\n" }
 
-    /// A dash is a minus, and nothing at the beginning of a line is a command.
+    /// Escapes text for roff: backslashes, hyphens, and a leading `.` or `'`, which would start a
+    /// request.
     private static func escaped(_ text: String) -> String {
         let text = text.flatMap { letter -> [Character] in
             switch letter {

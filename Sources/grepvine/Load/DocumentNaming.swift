@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The key of a file: its path without what is stripped, behind what is put before it.
+/// Derives a document's key from its file path by removing `--strip` and prepending `--prefix`.
 struct DocumentNaming: Sendable {
     let prefix: [UInt8]
     let strip: [UInt8]
@@ -10,7 +10,7 @@ struct DocumentNaming: Sendable {
         self.strip = strip.bytes
     }
 
-    /// Nil when nothing is left, or more than a key may have.
+    /// Returns nil if the stripped path is empty or the key would exceed the maximum key length.
     func key(for path: [UInt8]) -> Key? {
         let rest = path.starts(with: strip) ? path.dropFirst(strip.count) : path[...]
         let name = prefix + rest
@@ -29,8 +29,8 @@ extension ContentType {
         "o", "a", "so", "bin", "wasm", "class", "woff", "woff2", "mp3", "mp4",
     ]
 
-    /// By the ending of the name; without one that is known, by whether the content begins as text
-    /// does, which a zero byte in its first 8 KiB denies.
+    /// Infers the content type from the file extension. For an unknown extension, the content is
+    /// text unless its first 8 KiB contain a NUL byte.
     init(path: [UInt8], content: [UInt8]) {
         let name = path.split(separator: UInt8(ascii: "/")).last ?? []
         let parts = name.split(separator: UInt8(ascii: "."))

@@ -1,36 +1,39 @@
 import Glibc
 
-/// A file that can become a document.
+/// A regular file that `load` will store as a document.
 struct DocumentFile: Hashable, Sendable {
-    /// As given, joined with what lies below it. Any bytes: file names need not be text.
+    /// The path as given, joined with any subdirectories. It is raw bytes, since file names need
+    /// not be UTF-8.
     let path: [UInt8]
     let size: Int
 }
 
-/// A path that does not become a document, and why.
+/// A path that `load` skipped or failed to store, with the reason.
 struct LeftPath: Hashable, Sendable {
     let path: [UInt8]
     let reason: String
 }
 
-/// The regular files at and below some paths, in the order of their bytes. Symbolic links are
-/// followed where they are given and not where they are found, so that a walk ends.
+/// Collects the regular files under a set of paths, with each directory sorted bytewise by name.
+/// Symbolic links are followed only if given explicitly, which rules out cycles.
 struct DocumentWalk: Sendable {
     private(set) var files: [DocumentFile] = []
-    /// What somebody named and is not there.
+    /// Explicitly given paths that do not exist or cannot be accessed.
     private(set) var missing: [LeftPath] = []
-    /// What should have become a document and cannot.
+    /// Paths that should have been loaded but are unreadable, too large, or explicitly given
+    /// special files.
     private(set) var failed: [LeftPath] = []
-    /// What was found on the way and is no file: nobody misses it.
+    /// Symbolic links and special files found in directories. Skipping them is not an error.
     private(set) var skipped: [LeftPath] = []
     private let largest: Int
 
+    /// A path that has been discovered but not yet visited.
     private struct Waiting {
         var path: [UInt8]
         var isNamed: Bool
     }
 
-    /// Files of more than `largest` bytes cannot be stored.
+    /// Walks `paths`. Files larger than `maxFileSize` bytes are recorded in `failed`.
     init(_ paths: [[UInt8]], largest: Int) {
         self.largest = largest
         for path in paths { visit(path) }
@@ -48,7 +51,7 @@ struct DocumentWalk: Sendable {
             case .success(let facts):
                 switch facts.st_mode & S_IFMT {
                 case S_IFDIR:
-                    // The last to wait is the next to be visited.
+                    // Pushed in reverse, so that the stack pops them in order.
                     waiting += names(in: next.path).reversed().map {
                         Waiting(path: Self.join(next.path, $0), isNamed: false)
                     }
@@ -63,8 +66,8 @@ struct DocumentWalk: Sendable {
     private mutating func take(_ path: [UInt8], size: Int) {
         if size > largest {
             let reason =
-                "\(ByteText.approximate(size)), the limit is \(ByteText.text(largest)) "
-                + "(max-value-size)"
+                "file is \(ByteText.approximate(size)), the limit is"
+                    + " \(ByteText.text(largest)) (max-value-size)"
             failed.append(LeftPath(path: path, reason: reason))
         } else {
             files.append(DocumentFile(path: path, size: size))

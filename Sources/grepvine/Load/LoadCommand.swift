@@ -4,13 +4,13 @@ import GrepvineDistCore
 extension Command {
     static let load = Command(
         "load", arguments: "PATH…", arity: 1...10_000,
-        summary: "Put files, and all files below directories, into the cluster as documents.",
+        summary: "Store files in the cluster, descending into directories.",
         details: [
-            "The key of a document is its path as given. Symbolic links below a directory are not "
-                + "followed.",
-            "Exit code 2 means that a path is not there, 3 that some files could not be read or "
-                + "stored; standard error names them. When the cluster takes nothing more, the "
-                + "load stops.",
+            "Each file is stored as a document whose key is its path as given. Symbolic"
+                + " links inside directories are not followed.",
+            "Exit code 2 means that a path does not exist, 3 that some files could not be"
+                + " read or stored; they are listed on standard error. Loading stops early if"
+                + " the cluster is full.",
         ]
     ) { invocation in
         let values = invocation.values
@@ -22,14 +22,15 @@ extension Command {
     }
 }
 
-/// One load: a window of files on their way, progress and a summary.
+/// One run of `load`: stores files concurrently, shows progress and prints a summary.
 struct LoadRun {
+    /// The result of storing one file.
     enum Outcome: Hashable, Sendable {
         case stored(bytes: Int)
         case refused(LeftPath)
-        /// The owners had no room for it, though it was offered for seconds.
+        /// The replicas were out of memory or overloaded, even after several seconds of retries.
         case noRoom(LeftPath)
-        /// No node answers: nothing else will arrive either.
+        /// No node is reachable, so the remaining files would fail too.
         case ended(Stop)
     }
 
@@ -90,13 +91,12 @@ struct LoadRun {
     }
 
     private func store(_ file: DocumentFile, _ client: Client) async -> Outcome {
-        func refused(_ reason: String) -> LeftPath { LeftPath(path: file.path, reason: reason) }
+        func rejection(_ reason: String) -> LeftPath { LeftPath(path: file.path, reason: reason) }
         guard let key = naming.key(for: file.path) else {
-            return .refused(
-                refused("its key would be empty or longer than \(Key.longest) bytes"))
+            return .refused(rejection("key would be empty or longer than the limit of \(Key.longest) bytes"))
         }
         switch FileBytes.read(file.path, limit: largest) {
-        case .failure(let refusal): return .refused(refused(refusal.reason))
+        case .failure(let refusal): return .refused(rejection(refusal.reason))
         case .success(let bytes):
             do throws(Failure) {
                 try await client.setPatiently(
@@ -106,7 +106,7 @@ struct LoadRun {
                 let stop = Stop(error)
                 if stop.code == .unreachable { return .ended(cluster.explained(error)) }
                 return error.code == .overloaded
-                    ? .noRoom(refused(stop.message)) : .refused(refused(stop.message))
+                    ? .noRoom(rejection(stop.message)) : .refused(rejection(stop.message))
             }
         }
     }
@@ -115,7 +115,8 @@ struct LoadRun {
 extension Client {
     private static let attempts = 6
 
-    /// Writing the same bytes again does no harm, so what may pass is tried again.
+    /// Sets a value, retrying transient errors with exponential backoff. Retrying is safe because
+    /// it writes the same bytes.
     func setPatiently(
         _ key: Key, _ bytes: [UInt8], _ type: ContentType, expiration: Expiration = .never,
         at level: Consistency?
@@ -136,7 +137,7 @@ extension Client {
 }
 
 extension Console {
-    /// Writes how far it is, when it is time to.
+    /// Writes a progress line to standard error if one is due.
     func show(_ progress: inout LoadProgress) {
         guard let line = progress.display(at: ProcessFacts.monotonicNanoseconds) else { return }
         errors.write(line)

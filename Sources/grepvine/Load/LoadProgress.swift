@@ -1,13 +1,15 @@
 import GrepvineDistCore
 
-/// How far a load has come, as a line to show now and then. Times are monotonic nanoseconds.
+/// Tracks the progress of a load, backup or restore and formats periodic status lines. Times are
+/// monotonic nanoseconds.
 struct LoadProgress: Sendable {
-    /// What is counted: files or keys.
+    /// The plural noun for the counted items: "files" or "keys".
     private let things: String
-    /// Nil when nobody knows how many there are.
+    /// The total number of items; nil if unknown.
     private let total: Int?
     private let totalBytes: Int
-    /// Rewrites one line several times a second; otherwise a line is added every five seconds.
+    /// On a terminal one line is redrawn ten times a second; otherwise a new line is printed every
+    /// five seconds.
     let isTerminal: Bool
     private(set) var files = 0
     private(set) var bytes = 0
@@ -30,7 +32,7 @@ struct LoadProgress: Sendable {
         self.bytes += bytes
     }
 
-    /// What to write to stderr now; nil until it is time again.
+    /// Returns the text to write to standard error, or nil if no update is due yet.
     mutating func display(at now: Int64) -> String? {
         let interval: Int64 = isTerminal ? 100_000_000 : 5_000_000_000
         guard now - lastShown >= interval else { return nil }
@@ -38,7 +40,7 @@ struct LoadProgress: Sendable {
         return isTerminal ? "\r\u{1b}[K" + text(at: now) : text(at: now) + "\n"
     }
 
-    /// Removes the line from the terminal.
+    /// The escape sequence that clears the progress line; empty if not on a terminal.
     var erasure: String { isTerminal ? "\r\u{1b}[K" : "" }
 
     private func text(at now: Int64) -> String {
@@ -59,7 +61,7 @@ struct LoadProgress: Sendable {
 }
 
 extension ByteText {
-    /// For people: `12.4 MiB`.
+    /// Formats a byte count with one decimal and a binary unit: `12.4 MiB`.
     static func approximate(_ bytes: Int) -> String {
         for (unit, scale) in [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)]
         where bytes >= scale {

@@ -1,21 +1,22 @@
 import GrepvineTransport
 
-/// What became of the files of a load, and what it says in the end.
+/// Accumulates the per-file results of `load` and produces its summary and exit code.
 struct LoadReport: Sendable {
     private(set) var documents = 0
     private(set) var bytes = 0
-    /// Why it stopped before its last file.
+    /// The error that ended the load early, if any.
     private(set) var end: Stop?
     private let total: Int
     private let missing: [LeftPath]
     private let skipped: [LeftPath]
     private var failed: [LeftPath]
-    /// Documents that found no room since the last one that did.
+    /// The number of writes rejected as overloaded since the last successful one.
     private var crowdedOut = 0
 
-    /// That so many documents one after the other found no room is no coincidence.
+    /// After this many consecutive overloaded writes the cluster is considered full and the load
+    /// stops.
     private static let mostCrowdedOut = 8
-    /// Paths that are named one by one; more are counted.
+    /// The number of paths that are listed individually; the rest are only counted.
     private static let named = 20
 
     init(_ walk: DocumentWalk) {
@@ -36,7 +37,7 @@ struct LoadReport: Sendable {
             failed.append(path)
             crowdedOut += 1
             if crowdedOut == Self.mostCrowdedOut {
-                end = Stop("the cluster takes no more documents: \(path.reason)", .partial)
+                end = Stop("the cluster is not accepting more documents: \(path.reason)", .partial)
             }
         case .ended(let stop): end = stop
         }
@@ -50,14 +51,14 @@ struct LoadReport: Sendable {
 
     private var failures: Int { total - documents }
 
-    /// For stderr: what is missing in the cluster first, then what nobody will miss.
+    /// The lines for standard error: failed paths first, then skipped ones.
     var lines: [String] {
         var lines = Self.lines("failed", missing + failed.sorted(by: Self.isBefore))
         lines += Self.lines("skipped", skipped)
         if let end {
             lines.append(
-                "grepvine: \(end.message); \(BenchReport.grouped(failures)) of "
-                    + "\(BenchReport.grouped(total)) documents are not stored")
+                "grepvine: \(end.message); \(BenchReport.grouped(failures)) of"
+                    + " \(BenchReport.grouped(total)) documents were not stored")
         }
         return lines
     }
@@ -66,7 +67,7 @@ struct LoadReport: Sendable {
         left.path.lexicographicallyPrecedes(right.path)
     }
 
-    /// The first ones by name, the rest by reason, the most frequent first.
+    /// Lists the first paths individually and groups the rest by reason, most frequent first.
     private static func lines(_ word: String, _ paths: [LeftPath]) -> [String] {
         let rest = Dictionary(grouping: paths.dropFirst(named), by: \.reason)
             .map { (count: $0.value.count, reason: $0.key) }
@@ -91,9 +92,9 @@ struct LoadReport: Sendable {
 
     func summary(seconds: Double) -> String {
         let rate = Int(Double(documents) / max(seconds, 1e-3))
-        return "loaded \(BenchReport.grouped(documents)) documents "
-            + "(\(ByteText.approximate(bytes))) in "
-            + "\((seconds * 100).rounded() / 100) s, \(BenchReport.grouped(rate)) a second; "
-            + "skipped \(skipped.count), failed \(failures)\n"
+        return "loaded \(BenchReport.grouped(documents)) documents"
+            + " (\(ByteText.approximate(bytes))) in \((seconds * 100).rounded() / 100) s,"
+            + " \(BenchReport.grouped(rate)) documents/s; skipped \(skipped.count), failed"
+            + " \(failures)\n"
     }
 }

@@ -1,5 +1,5 @@
-/// Which files are on their way: so many documents, and no more than some bytes. A link and a node
-/// have the same time for 64 documents of 1 KiB and for 64 of 8 MiB.
+/// Limits the files that `load` has in flight, by count and by total size. The size limit is needed
+/// because the request timeout is the same for 64 files of 1 KiB as for 64 files of 8 MiB.
 struct LoadWindow: Sendable {
     static let mostBytes = 8 << 20
 
@@ -13,8 +13,8 @@ struct LoadWindow: Sendable {
         mostDocuments = documents
     }
 
-    /// The next file to send; nil while others must arrive first, and at the end. One may always
-    /// go, however large it is.
+    /// Returns the next file to send, or nil if the window is full or no files remain. An empty
+    /// window admits a file of any size.
     mutating func next() -> DocumentFile? {
         guard let file = waiting.first, documents < mostDocuments,
             documents == 0 || bytes + file.size <= Self.mostBytes

@@ -3,8 +3,8 @@ import GrepvineEngine
 import GrepvineServer
 import GrepvineTransport
 
-/// `serve --cores N`: as many nodes in one process, a thread each. They share a host label, so that
-/// no two of them hold a copy of the same key while another machine is free.
+/// Implements `serve --cores N`, which runs N nodes in one process with one thread each. The nodes
+/// share a host label, so replicas of a key go to different machines where possible.
 enum CoreNodes {
     static func servers(
         _ whole: ServerConfiguration, count: Int, _ values: Values
@@ -30,8 +30,8 @@ enum CoreNodes {
     private static func check(_ whole: ServerConfiguration, _ count: Int) throws(Stop) {
         guard whole.respPort == nil || whole.node.respMode == .cluster else {
             throw Stop(
-                "--cores \(count) needs --resp-mode cluster, which sends Redis clients to the core"
-                    + " that has their key, or --resp-port 0")
+                "--cores \(count) requires --resp-mode cluster, which redirects Redis"
+                    + " clients to the core that owns each key, or --resp-port 0")
         }
         let ports = [
             ("--port", whole.port), ("--resp-port", whole.respPort),
@@ -40,28 +40,28 @@ enum CoreNodes {
         for port in ports {
             guard port.first + count - 1 <= Int(UInt16.max) else {
                 throw Stop(
-                    "--cores \(count) counts up from \(port.flag) \(port.first), and 65535 is the"
-                        + " last")
+                    "--cores \(count) needs \(count) consecutive ports from \(port.flag)"
+                        + " \(port.first), which exceeds port 65535")
             }
             let taken = ports.first {
                 $0.flag != port.flag && (port.first..<port.first + count).contains($0.first)
             }
             guard let taken else { continue }
             throw Stop(
-                "--cores \(count) takes \(count) ports from \(port.flag) \(port.first) up, and"
-                    + " \(taken.flag) \(taken.first) is among them")
+                "--cores \(count) needs \(count) consecutive ports from \(port.flag)"
+                    + " \(port.first), which overlaps \(taken.flag) \(taken.first)")
         }
         guard (whole.node.limits.memory ?? .max) / count >= smallestMemory else {
             throw Stop(
-                "--max-memory is shared by all cores, and each needs"
-                    + " \(ByteText.text(smallestMemory)): \(count) need"
-                    + " \(ByteText.text(smallestMemory * count))")
+                "--max-memory must be at least \(ByteText.text(smallestMemory * count))"
+                    + " for \(count) cores (\(ByteText.text(smallestMemory)) per core)")
         }
     }
 
     private static let smallestMemory = 16 << 20
 
-    /// What a node of its own would be told to be one of so many; the first core is 0.
+    /// Derives the configuration of one core's node from that of the process. Cores are numbered
+    /// from 0.
     static func configuration(
         of core: Int, in whole: ServerConfiguration, count: Int
     ) -> ServerConfiguration {
@@ -75,7 +75,7 @@ enum CoreNodes {
             : HostName.withPort("\(core + 1)", of: whole.node.name)
         own.node.replaces = whole.node.replaces.map { "\($0)-\(core + 1)" }
         own.dataDirectory = whole.dataDirectory.map { DataDirectory.path(of: core, in: $0) }
-        // Machines, as the operator counts them.
+        // `--expect` counts machines, so it is multiplied by the number of nodes per machine.
         let machines = whole.node.seeds.isEmpty ? 1 : whole.node.expected
         own.node.expected = machines.map { $0 * count }
         if let machines { own.node.replicas = min(whole.node.replicas, machines) }
@@ -93,7 +93,7 @@ enum CoreNodes {
         return own
     }
 
-    /// Runs all of them until the end is asked for, or until one of them ends by itself.
+    /// Runs all servers until shutdown is requested or one of them exits, which stops the others.
     static func run(_ servers: [Server]) throws(Stop) {
         let others = servers.dropFirst().map { server in
             WorkerThread(server.configuration.node.name) {
@@ -109,7 +109,7 @@ enum CoreNodes {
 }
 
 extension NodeConfiguration {
-    /// What `config show --server` tells of settings that were derived from others.
+    /// Updates the values and sources that `config show --server` reports for derived settings.
     mutating func note(_ own: [String: String], from origin: String) {
         for place in settings.indices {
             guard let value = own[settings[place].name], value != settings[place].value else {

@@ -5,11 +5,11 @@ import GrepvineTransport
 
 extension Command {
     static let dev = Command(
-        "dev", summary: "Run a cluster of several nodes on loopback, to try things.",
+        "dev", summary: "Run a local multi-node cluster for development.",
         details: [
-            "Real nodes on real sockets in one process. Ports count up from --port, --resp-port"
-                + " and --http-port; memory is all that they have. Only warnings are logged unless"
-                + " --log-level says otherwise."
+            "Runs several nodes in one process on loopback sockets, with data in memory"
+                + " only. Nodes use consecutive ports starting at --port, --resp-port and"
+                + " --http-port. The default log level is warning."
         ]
     ) { invocation in
         let servers = try DevCluster.servers(invocation.values)
@@ -28,10 +28,11 @@ extension Command {
     }
 }
 
+/// Configures the in-process cluster of `grepvine dev` and waits for it to form.
 enum DevCluster {
-    /// Whether somebody asked the nodes to end.
+    /// A thread-safe flag that is set when a shutdown signal arrives.
     ///
-    /// `@unchecked Sendable`: the flag is only touched under `lock`.
+    /// `@unchecked Sendable`: the flag is only accessed under `lock`.
     final class End: @unchecked Sendable {
         private let lock = Lock()
         private var hasCome = false
@@ -41,7 +42,8 @@ enum DevCluster {
         func come() { lock.withLock { hasCome = true } }
     }
 
-    /// False when they did not become ready within half a minute, or were to end before.
+    /// Waits until all nodes are healthy. Returns false after 30 seconds or if shutdown is
+    /// requested.
     static func isFormed(_ servers: [Server], before end: End) async -> Bool {
         let seeds = servers.map(\.address)
         let clock = ContinuousClock()
@@ -66,14 +68,16 @@ enum DevCluster {
         let first = ServerConfiguration(common: values)
         let highest = max(first.port, first.respPort ?? 0, first.httpPort ?? 0)
         guard Int(highest) + count - 1 <= Int(UInt16.max) else {
-            throw Stop("\(count) nodes need ports from \(highest) up, and the last is 65535")
+            throw Stop("\(count) nodes need \(count) consecutive ports from \(highest), which"
+                + " exceeds port 65535")
         }
         let ports = [first.port, first.respPort, first.httpPort].compactMap(\.self)
             .filter { $0 > 0 }.map(Int.init).sorted()
         for (port, next) in zip(ports, ports.dropFirst()) where next - port < count {
             throw Stop(
-                "\(count) nodes need \(count) ports from \(port) up, and \(next) is among them:"
-                    + " leave more room between --port, --resp-port and --http-port")
+                "\(count) nodes need \(count) consecutive ports from \(port), which"
+                    + " overlaps port \(next); set --port, --resp-port and --http-port further"
+                    + " apart")
         }
         let seeds = (0..<count).map {
             Address(host: first.listenHost, port: first.port + UInt16($0))
@@ -88,7 +92,8 @@ enum DevCluster {
         }
     }
 
-    /// The node at `index`: its own name and ports, and what `config show` says of them.
+    /// Derives the name, ports and seeds of the node at `index`, and the values that `config show`
+    /// reports.
     private static func configuration(
         _ first: ServerConfiguration, _ index: Int, seeds: [Address]
     ) -> ServerConfiguration {
@@ -107,7 +112,7 @@ enum DevCluster {
         return configuration
     }
 
-    /// What to try next, with the ports that are really bound.
+    /// Returns the startup message: each node's bound ports and some commands to try.
     static func welcome(_ servers: [Server]) -> String {
         let first = servers[0]
         let lines = servers.map { server in
@@ -120,13 +125,13 @@ enum DevCluster {
             \(servers.count) nodes:
             \(lines.joined(separator: "\n"))
 
-            try, in another terminal:
+            Try these in another terminal:
               grepvine set greeting hello\(server)
               grepvine load /usr/share/doc\(server)
               grepvine grep -i 'free software'\(server)
               grepvine status\(server)
 
-            Ctrl-C ends them.
+            Press Ctrl-C to stop the cluster.
 
             """
     }

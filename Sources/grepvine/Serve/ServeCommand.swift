@@ -8,13 +8,13 @@ extension Command {
     static let serve = Command(
         "serve", summary: "Run a node.",
         details: [
-            "A node works on one core. With --cores N there are N of them in this process, which"
-                + " share the memory limit; their ports count up. --seeds and --expect are about"
-                + " machines then, and each should have as many cores.",
-            "Without seeds the node forms a cluster of one at once. With --seeds and --expect N"
-                + " it waits until N nodes see one another. With --seeds alone it looks for the"
-                + " cluster that it belongs to.",
-            "SIGTERM or SIGINT ends the node; a second one ends it at once.",
+            "A node uses one CPU core. With --cores N the process runs N nodes, which"
+                + " share --max-memory and use consecutive ports. --seeds and --expect then"
+                + " refer to machines, and all machines should use the same --cores.",
+            "Without --seeds, the node forms a single-node cluster immediately. With"
+                + " --seeds and --expect N, a new cluster forms once N nodes see each other."
+                + " With --seeds alone, the node joins an existing cluster.",
+            "SIGTERM or SIGINT shuts the node down gracefully; a second signal exits immediately.",
         ]
     ) { invocation in
         var configuration = try ServerConfiguration(invocation.values)
@@ -29,11 +29,11 @@ extension Command {
 }
 
 extension ServerConfiguration {
-    /// What the settings of `serve` say.
+    /// Builds and validates the configuration of `serve` from its settings.
     init(_ values: Values) throws(Stop) {
         self.init(common: values)
         isNamedByHost = values["name"]?.origin == .fallback
-        // A node that is alone tells nobody else where it is.
+        // A standalone node in proxy mode never sends its address to others, so loopback will do.
         let isTold = values["advertise"].map { $0.origin != .fallback } ?? false
         if Self.everywhere.contains(listenHost), !isTold, node.seeds.isEmpty,
             node.respMode == .proxy
@@ -43,7 +43,8 @@ extension ServerConfiguration {
         try check()
     }
 
-    /// What `serve` and `dev` have in common: each setting puts its value where its row says.
+    /// Applies the settings shared by `serve` and `dev`, each through its binding in the setting
+    /// table.
     init(common values: Values) {
         self.init()
         node.scriptEngine = .lua
@@ -60,40 +61,41 @@ extension ServerConfiguration {
 
     private static let everywhere = ["0.0.0.0", "::"]
 
-    /// Relations between settings that no single one can see.
+    /// Validates the constraints that involve more than one setting.
     private func check() throws(Stop) {
         let ports = [("--port", port), ("--resp-port", respPort), ("--http-port", httpPort)]
             .compactMap { flag, port in port.map { (flag, $0) } }.filter { $0.1 != 0 }
         for (place, later) in ports.enumerated().dropFirst() {
             guard let earlier = ports[..<place].first(where: { $0.1 == later.1 }) else { continue }
-            throw Stop("\(earlier.0) and \(later.0) are both \(later.1); each needs its own")
+            throw Stop("\(earlier.0) and \(later.0) are both \(later.1); the ports must differ")
         }
         if node.expected != nil, node.seeds.isEmpty {
-            throw Stop("--expect needs --seeds: nodes that expect others must know where to look")
+            throw Stop("--expect requires --seeds")
         }
         if Self.everywhere.contains(listenHost),
             advertisedHost == nil || advertisedHost == listenHost
         {
             throw Stop(
-                "--listen \(listenHost) is every address, which others cannot connect to; say"
-                    + " with --advertise HOST where they reach this node")
+                "--listen \(listenHost) is a wildcard address; use --advertise HOST to"
+                    + " set the address at which others reach this node")
         }
         if let advertisedHost, Self.everywhere.contains(advertisedHost) {
             throw Stop(
-                "--advertise \(advertisedHost) is every address, which others cannot connect to;"
-                    + " name one of this machine")
+                "--advertise \(advertisedHost) is a wildcard address; use a specific"
+                    + " address of this machine")
         }
         if node.gossip.probeTimeout * 2 > node.gossip.probeInterval {
             throw Stop(
-                "--gossip-probe-timeout is \(DurationText.text(node.gossip.probeTimeout)), more"
-                    + " than half of --gossip-probe-interval,"
-                    + " \(DurationText.text(node.gossip.probeInterval)): others need as long again")
+                "--gossip-probe-timeout (\(DurationText.text(node.gossip.probeTimeout)))"
+                    + " must be at most half of --gossip-probe-interval"
+                    + " (\(DurationText.text(node.gossip.probeInterval))), to leave time for"
+                    + " indirect probes")
         }
     }
 }
 
 extension LogWriter {
-    /// `minimum` goes before what the values say.
+    /// Creates a log writer from the log settings. A non-nil `minLevel` overrides `--log-level`.
     init(_ values: Values, name: String, minimum: LogEvent.Level? = nil) {
         self.init(
             node: name, format: Format(rawValue: values.text("log-format")),

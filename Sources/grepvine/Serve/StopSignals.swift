@@ -6,21 +6,22 @@ import GrepvineTransport
     import Glibc
 #endif
 
-/// SIGINT and SIGTERM ask for an orderly end; the second one ends the process. So does the hang-up
-/// of a closed terminal. Without a terminal that signal asks programs to read their files anew; a
-/// node has nothing to read, so it goes on, as it does at the signals that mean nothing to it.
+/// Handles shutdown signals. The first SIGINT or SIGTERM starts a graceful shutdown, and a second
+/// exits immediately. SIGHUP does the same when running on a terminal. Otherwise SIGHUP
+/// conventionally means "reload"; a node has nothing to reload and ignores it, like SIGUSR1 and
+/// SIGUSR2.
 enum StopSignals {
-    /// Where the signals go, a byte each, and where they are read.
+    /// The self-pipe through which the signal handler passes each signal number as one byte.
     private static let (inlet, outlet): (Int32, Int32) = {
         var ends: [Int32] = [-1, -1]
-        precondition(pipe(&ends) == 0, "no pipe: \(systemError)")
+        precondition(pipe(&ends) == 0, "cannot create the signal pipe: \(systemError)")
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         return (ends[1], ends[0])
     }()
 
-    /// `stop` runs on a thread of its own, at the first signal. That thread also hears signals that
-    /// whoever started the process had ignored, as scripts do with SIGINT for what runs in the
-    /// background, or held back.
+    /// Installs the handlers; `stop` runs on a dedicated thread at the first signal. This works
+    /// even if the parent process blocked or ignored the signals, as shells do with SIGINT for
+    /// background jobs.
     static func watch(_ stop: @escaping @Sendable () -> Void) {
         let endsWithTerminal = isatty(STDERR_FILENO) == 1 && !isHangUpIgnored
         for other in [SIGUSR1, SIGUSR2] + (endsWithTerminal ? [] : [SIGHUP]) {
@@ -54,7 +55,7 @@ enum StopSignals {
         return Int32(byte)
     }
 
-    /// As `nohup` leaves it.
+    /// Whether SIGHUP is currently ignored, as it is under `nohup`.
     private static var isHangUpIgnored: Bool {
         var action = sigaction()
         sigaction(SIGHUP, nil, &action)

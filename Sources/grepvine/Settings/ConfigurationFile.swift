@@ -1,10 +1,11 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A JSON file of settings: nested objects or dotted keys, comments and trailing commas allowed.
+/// A JSON configuration file. Settings are nested objects or dotted keys; comments and trailing
+/// commas are allowed.
 struct ConfigurationFile {
     let path: String
-    /// Dotted key and its text, ascending by key.
+    /// The settings as dotted keys and text values, sorted by key.
     let entries: [(key: String, text: String)]
 
     init(path: String, bytes: [UInt8]) throws(Stop) {
@@ -14,7 +15,7 @@ struct ConfigurationFile {
             root = try JSONValue(decoding: bytes, options: [.comments, .trailingCommas])
         } catch {
             let line = bytes.prefix(error.offset).count { $0 == UInt8(ascii: "\n") } + 1
-            throw Stop("\(path): line \(line): not valid JSON: \(error.reason)")
+            throw Stop("\(path): line \(line): invalid JSON: \(error.reason)")
         }
         guard case .object = root else { throw Stop("\(path): must be a JSON object") }
         var entries: [(key: String, text: String)] = []
@@ -30,7 +31,8 @@ struct ConfigurationFile {
         }
     }
 
-    /// A key of any command may stand in the file: nodes and tools can share one.
+    /// Applies the file's settings to `values`. Settings of other commands are ignored, so that
+    /// nodes and client commands can share one file.
     func apply(to values: inout Values) throws(Stop) {
         let known = Setting.all.compactMap(\.key)
         for (key, text) in entries {
@@ -57,20 +59,20 @@ struct ConfigurationFile {
             var texts: [String] = []
             for element in elements {
                 guard let text = element.scalar else {
-                    throw Stop("\(key): a list may hold only texts, numbers and true or false")
+                    throw Stop("\(key): an array may contain only strings, numbers and booleans")
                 }
                 texts.append(text)
             }
             entries.append((key, texts.joined(separator: ",")))
         default:
-            guard let text = value.scalar else { throw Stop("\(key): null is not a value") }
+            guard let text = value.scalar else { throw Stop("\(key): null is not allowed") }
             entries.append((key, text))
         }
     }
 }
 
 extension JSONValue {
-    /// As it would stand on a command line; nil for what cannot.
+    /// The value as it would be written on a command line; nil for null, arrays and objects.
     fileprivate var scalar: String? {
         switch self {
         case .bool(let value): "\(value)"

@@ -1,28 +1,29 @@
 import GrepvineDistCore
 import GrepvineServer
 
-/// Where the value of a setting goes in the configuration of a node. The default comes from there,
-/// too, so that it is written once.
+/// Binds a setting to a property of `ServerConfiguration`. The property's initial value is also the
+/// setting's default, so each default is defined once.
 struct Destination: Sendable {
     typealias Path<Value> = any WritableKeyPath<ServerConfiguration, Value> & Sendable
 
-    /// The value in a configuration, as people write it; nil for none.
+    /// Formats the property's value as setting text; nil if it is unset.
     let text: @Sendable (ServerConfiguration) -> String?
-    /// Takes over a text that the setting's kind accepts.
+    /// Parses text that has been validated against the setting's kind, and assigns it to the
+    /// property.
     let set: @Sendable (inout ServerConfiguration, String) -> Void
 
     init<Value: Settable>(_ path: Path<Value>, _ kind: SettingKind) {
         text = { $0[keyPath: path].text(as: kind) }
         set = { configuration, text in
             guard let value = Value(text, as: kind) else {
-                preconditionFailure("`\(text)` passed its check and is no \(Value.self)")
+                preconditionFailure("`\(text)` passed validation but is not a valid \(Value.self)")
             }
             configuration[keyPath: path] = value
         }
     }
 }
 
-/// What a setting can be in the configuration of a node.
+/// A configuration value that can be converted to and from the text of a setting.
 protocol Settable: SendableMetatype {
     init?(_ text: String, as kind: SettingKind)
     func text(as kind: SettingKind) -> String?

@@ -1,6 +1,6 @@
-/// Settings from variables that begin with `GREPVINE_`.
+/// Reads settings from environment variables that begin with `GREPVINE_`.
 enum EnvironmentSource {
-    /// Variables of the scripts and tests around the tool, and of images that say what they hold.
+    /// Variables that are used by scripts, tests and container images and are not settings.
     private static let others: Set = [
         "GREPVINE_BINARY", "GREPVINE_FUZZ", "GREPVINE_GREP_TREE", "GREPVINE_VERSION",
     ]
@@ -17,7 +17,8 @@ enum EnvironmentSource {
                     "unknown environment variable \(name)"
                         + Suggestion.hint(for: name, among: known))
             }
-            // Compose files and templates leave those empty that nobody has set.
+            // An empty value counts as unset, because Compose files and templates expand unset
+            // variables that way.
             guard !value.isEmpty,
                 let setting = values.settings.first(where: { $0.environmentName == name })
             else { continue }
@@ -25,8 +26,8 @@ enum EnvironmentSource {
         }
     }
 
-    /// Kubernetes tells every container of a namespace where its services are. Those of a service
-    /// whose name begins with `grepvine` look like settings: `GREPVINE_SERVICE_HOST`,
+    /// Returns whether a variable is one that Kubernetes injects for service discovery. For a
+    /// service whose name begins with `grepvine` these look like settings: `GREPVINE_SERVICE_HOST`,
     /// `GREPVINE_PORT=tcp://10.96.12.7:7946`, `GREPVINE_RESP_PORT_7379_TCP_ADDR`.
     static func isOfKubernetes(_ name: String, _ value: Word) -> Bool {
         if ["tcp://", "udp://", "sctp://"].contains(where: value.hasPrefix) { return true }

@@ -1,18 +1,19 @@
 import GrepvineServer
 
-/// One thing that can be set, declared once: its flag, environment name, key, kind, default and
-/// help all come from here, and so does `config show`.
+/// The declaration of one setting or flag. Its flag, environment variable, configuration key, type,
+/// default, help text and `config show` entry all derive from it.
 struct Setting: Sendable {
+    /// The value that a setting takes when no source sets it.
     enum Fallback: Hashable, Sendable {
-        /// Unset means something of its own, which the help says.
+        /// No default; the help text describes the behaviour when the setting is unset.
         case none
         case text(String)
-        /// The host's name and the value of `port`: unique among the nodes of a machine.
+        /// The host name and the value of `port`, which is unique among the nodes of a machine.
         case hostAndPort
         case hostName
-        /// Whatever another setting says.
+        /// The value of another setting.
         case same(as: String)
-        /// What `gossip.preset` stands for.
+        /// A value that depends on `gossip.preset`.
         case byPreset(local: String, lan: String, wan: String)
 
         var isDerived: Bool {
@@ -23,16 +24,19 @@ struct Setting: Sendable {
         }
     }
 
-    /// What becomes of a flag that is given again.
+    /// The effect of giving a flag more than once.
     enum Repetition: Hashable, Sendable {
         case addsUp
-        /// As in ripgrep, whose users change their mind behind the flags of an alias.
+        /// The last value wins silently, as in ripgrep, so that users can override the flags of an
+        /// alias.
         case lastCounts
-        /// The last value counts, with a notice: for node settings, where people override wrappers.
+        /// The last value wins, with a warning. Used for node settings, which operators override in
+        /// wrapper scripts.
         case lastCountsAloud
         case refused
     }
 
+    /// The heading under which help lists a setting.
     enum Section: String, CaseIterable, Sendable {
         case node = "Node"
         case cluster = "Cluster"
@@ -49,7 +53,7 @@ struct Setting: Sendable {
 
     /// The flag without its dashes.
     let flag: String
-    /// The path in the configuration file, `resp.port`; nil for what only a command line says.
+    /// The key in the configuration file, such as `resp.port`; nil for a command-line-only flag.
     let key: String?
     let short: Character?
     /// The short form of `--no-FLAG`.
@@ -57,17 +61,19 @@ struct Setting: Sendable {
     let kind: SettingKind
     let fallback: Fallback
     let section: Section
-    /// Names of the commands that take it.
+    /// The names of the commands that accept this setting.
     let commands: [String]
     let help: String
-    /// Where its value goes when a node is started; nil when something else asks for it.
+    /// The property of the server configuration that receives the value; nil if a command reads it
+    /// by name.
     let destination: Destination?
-    /// Shown by nobody, not even `config show`.
+    /// Whether the value is redacted in error messages and `config show`.
     let isSecret: Bool
     private let isRipgreps: Bool
 
-    /// A setting with all four sources. Its flag and environment name follow from the key:
-    /// `resp.port` is `--resp-port` and `GREPVINE_RESP_PORT`.
+    /// Declares a setting that can come from a flag, the environment, the configuration file or a
+    /// default. The names derive from the key: `resp.port` is `--resp-port` and
+    /// `GREPVINE_RESP_PORT`.
     init(
         key: String, _ kind: SettingKind, default fallback: Fallback, _ section: Section,
         for commands: [String], short: Character? = nil, isSecret: Bool = false, _ help: String
@@ -75,8 +81,8 @@ struct Setting: Sendable {
         self.init(key, kind, nil, fallback, section, commands, short, isSecret: isSecret, help)
     }
 
-    /// A setting of nodes: its value goes to this place of the configuration, and its default is
-    /// what stands there.
+    /// Declares a node setting that is bound to the configuration property at `path`. Unless a
+    /// default is given, the property's initial value is used.
     init<Value: Settable>(
         key: String, _ kind: SettingKind, to path: Destination.Path<Value>,
         default fallback: Fallback? = nil, _ section: Section, for commands: [String],
@@ -107,7 +113,7 @@ struct Setting: Sendable {
         isRipgreps = false
     }
 
-    /// A setting of one invocation: only a flag.
+    /// Declares a command-line-only flag, without an environment variable or configuration key.
     init(
         flag: String, short: Character? = nil, shortOff: Character? = nil, _ kind: SettingKind,
         default fallback: Fallback = .none, _ section: Section, for commands: [String],
@@ -133,13 +139,13 @@ struct Setting: Sendable {
         return commands.contains("serve") ? .lastCountsAloud : .refused
     }
 
-    /// `GREPVINE_RESP_PORT`; nil for what only a command line says.
+    /// The environment variable, such as `GREPVINE_RESP_PORT`; nil for a command-line-only flag.
     var environmentName: String? {
         guard key != nil else { return nil }
         return "GREPVINE_" + String(flag.uppercased().map { $0 == "-" ? "_" : $0 })
     }
 
-    /// How `config show` and errors name it.
+    /// The name used in `config show` and in error messages.
     var name: String { key ?? flag }
 
     private static func flag(of key: String) -> String {

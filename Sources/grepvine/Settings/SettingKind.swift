@@ -1,50 +1,51 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// What the text of a setting must look like.
+/// The type of a setting's value, which determines its syntax and valid range.
 indirect enum SettingKind: Hashable, Sendable {
-    /// Any text; the word stands for it in help.
+    /// Any UTF-8 text. The associated value is the placeholder shown in help.
     case text(String)
-    /// A short text that is not empty, as gossip carries it.
+    /// A name of 1 to 64 bytes, short enough to be sent in gossip.
     case name
-    /// Text or any other bytes: a key, the beginning of one, or the name of a file.
+    /// Arbitrary bytes, such as a key, key prefix or file name. The associated value is the
+    /// placeholder shown in help.
     case raw(String)
-    /// On or off. On the command line it takes no value, and `--no-NAME` turns it off.
+    /// A boolean. Its flag needs no value, and `--no-NAME` turns it off.
     case toggle
     case integer(ClosedRange<Int>)
-    /// Bytes, with an optional suffix k, m, g or t (powers of 1024).
+    /// A byte count, with an optional suffix k, m, g or t (powers of 1024).
     case bytes(ClosedRange<Int>)
     /// A number and a unit: ms, s, m, h or d.
     case duration(ClosedRange<Duration>)
     case choice([String])
-    /// A number and a percent sign.
+    /// A probability, written as a percentage such as `0.5%`.
     case chance
-    /// A name or a number of a machine, without a port.
+    /// A host name or IP address, without a port.
     case host
-    /// `host:port`; the port may be left out when there is one to assume.
+    /// `host:port`. The port may be omitted if a default is given here.
     case address(port: UInt16?)
-    /// A gossip key.
+    /// A gossip encryption key.
     case secretKey
-    /// Comma-separated.
+    /// A comma-separated list.
     case list(SettingKind)
-    /// Given once per value on the command line; commas mean nothing.
+    /// A list built by repeating the flag; commas are not separators.
     case repeated(SettingKind)
 
     static let port = SettingKind.integer(1...65_535)
-    /// 0 means that the door stays shut.
+    /// A port number, where 0 disables the listener.
     static let optionalPort = SettingKind.integer(0...65_535)
 
-    /// Where nodes listen; the port is theirs unless another one is named.
+    /// The RPC address of a node; the port defaults to 7946.
     static let node = SettingKind.address(port: 7946)
 
-    /// Any of the words that a type of the node knows.
+    /// A choice among the cases of an enum, written in lowercase.
     static func choice<Choice: CaseIterable & RawRepresentable<String>>(
         of type: Choice.Type
     ) -> SettingKind {
         .choice(type.allCases.map { $0.rawValue.lowercased() })
     }
 
-    /// What stands for the value in help; nil for a toggle.
+    /// The placeholder for the value in help; nil for a toggle.
     var placeholder: String? {
         switch self {
         case .text(let word), .raw(let word): word
@@ -65,7 +66,7 @@ indirect enum SettingKind: Hashable, Sendable {
         }
     }
 
-    /// Completes "must be …".
+    /// A description of the valid values, phrased to follow "expected" in an error message.
     var allowed: String {
         switch self {
         case .text, .raw: "text"
@@ -73,53 +74,54 @@ indirect enum SettingKind: Hashable, Sendable {
         case .toggle: "true or false"
         case .integer(let range):
             range.upperBound == .max
-                ? "a whole number of at least \(range.lowerBound)"
-                : "a whole number from \(range.lowerBound) to \(range.upperBound)"
+                ? "an integer of at least \(range.lowerBound)"
+                : "an integer from \(range.lowerBound) to \(range.upperBound)"
         case .bytes(let range):
             "a size from \(ByteText.text(range.lowerBound)) to "
                 + "\(ByteText.text(range.upperBound)), such as "
                 + (range.contains(512 << 10) ? "512k or 8m" : "64m or 2g")
         case .duration(let range):
-            "a time from \(DurationText.text(range.lowerBound)) to "
-                + "\(DurationText.text(range.upperBound)), such as "
+            "a duration from \(DurationText.text(range.lowerBound)) to"
+                + " \(DurationText.text(range.upperBound)), such as "
                 + (range.contains(.milliseconds(500)) ? "500ms, 2s or 5m" : "2s or 5m")
         case .choice(let words):
             words.count < 2
                 ? words.joined()
                 : words.dropLast().joined(separator: ", ") + " or " + words[words.count - 1]
-        case .chance: "from 0% to 100%, such as 0.5%"
+        case .chance: "a percentage from 0% to 100%, such as 0.5%"
         case .host: "a host name or an IP address, without a port"
         case .address(let port):
             port.map { "HOST:PORT, or HOST for port \($0)" } ?? "HOST:PORT"
-        case .secretKey: "32 bytes as base64 or hexadecimal digits"
+        case .secretKey: "32 bytes in base64 or hexadecimal"
         case .list(let kind): "a comma-separated list, each \(kind.allowed)"
         case .repeated(let kind): kind.allowed
         }
     }
 
-    /// The values in one text: several for a list, none for an empty one.
+    /// Splits an argument into values: the non-empty elements of a comma-separated list, otherwise
+    /// the argument itself.
     func parts(of word: Word) -> [Word] {
         guard case .list = self, let text = word.text else { return [word] }
         return text.split(separator: ",").map { Word($0.trimmed) }
     }
 
-    /// Whether one part is as it must be.
+    /// Returns whether a single value is valid for this kind.
     func accepts(_ word: Word) -> Bool {
         if case .raw = unit { return true }
         return word.text.map(accepts) ?? false
     }
 
-    /// The port of an address that names none.
+    /// The port to use for an address that omits it.
     var assumedPort: UInt16? {
         if case .address(let port) = unit { port } else { nil }
     }
 
-    /// Giving the flag again adds values.
+    /// Whether the setting holds several values, so that repeating its flag appends to them.
     var isList: Bool { unit != self }
 
     var isBytes: Bool { if case .bytes = self { true } else { false } }
 
-    /// The part as the rest of the program knows it: words of a choice may come in any case.
+    /// Normalises a value. Choices are case-insensitive and are converted to lowercase.
     func canonical(_ part: Word) -> Word {
         guard case .choice = unit, let text = part.text else { return part }
         return Word(text.lowercased())
@@ -152,7 +154,7 @@ indirect enum SettingKind: Hashable, Sendable {
 }
 
 extension StringProtocol {
-    /// Without spaces at either end.
+    /// The string without leading and trailing whitespace.
     var trimmed: String {
         var rest = self[...]
         while rest.first?.isWhitespace == true { rest = rest.dropFirst() }

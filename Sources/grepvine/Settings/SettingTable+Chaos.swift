@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineServer
 
-/// Faults on purpose: whether a node lets itself be told, and what it is told.
+/// Settings for fault injection: `--enable-chaos` on nodes and the flags of the `chaos` commands.
 extension Setting {
     static let chaosCommands = ["chaos set", "chaos partition", "chaos show", "chaos heal"]
 
@@ -13,20 +13,20 @@ extension Setting {
                 + "traffic. Anyone who can reach the port can then do so."),
         Setting(
             flag: "peer", .text("NAME|all"), default: .text("all"), .general,
-            for: ["chaos set", "chaos partition"], "Peer whose traffic to disturb."),
+            for: ["chaos set", "chaos partition"], "Peer whose traffic is affected."),
         Setting(
             flag: "peer", .text("NAME|all"), .general, for: ["chaos heal"],
-            "End only the disturbance of this peer. Default: of all peers."),
+            "Remove only the faults for this peer. Default: all peers."),
         Setting(
             flag: "direction", .choice(["in", "out", "both"]), default: .text("both"), .general,
             for: ["chaos set", "chaos partition"],
-            "Disturb what comes from the peer, what goes to it, or both."),
+            "Affect traffic from the peer (in), to the peer (out), or both."),
         Setting(
             flag: "drop", .chance, default: .text("0%"), .general, for: ["chaos set"],
-            "Share of internode messages (UDP and TCP) to drop."),
+            "Percentage of internode messages (UDP and TCP) to drop."),
         Setting(
             flag: "duplicate", .chance, default: .text("0%"), .general, for: ["chaos set"],
-            "Share of internode messages (UDP and TCP) to deliver twice."),
+            "Percentage of internode messages (UDP and TCP) to deliver twice."),
         Setting(
             flag: "delay", .duration(.zero...Faults.longestDelay), default: .text("0ms"),
             .general, for: ["chaos set"],

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineServer
 
-/// The pace of the membership protocol. `gossip.preset` sets all of it; each may be set alone. All
-/// nodes of a cluster should run the same.
+/// Tuning settings for the gossip membership protocol. `gossip.preset` supplies their defaults, and
+/// each can be overridden. All nodes of a cluster should use the same values.
 extension Setting {
     static let gossip: [Setting] = [
         paced(
@@ -29,7 +29,7 @@ extension Setting {
             "Minimum time before a suspect node is declared dead, in probe intervals times log10 "
                 + "of the cluster size. Higher tolerates slow nodes but detects crashes later."),
         paced(
-            "gossip.suspicionStretch", .integer(1...20), \.node.gossip.suspicionStretch,
+            "gossip.maxSuspicionMultiplier", .integer(1...20), \.node.gossip.suspicionStretch,
             "Maximum time before a suspect node is declared dead, as a multiple of the minimum. "
                 + "Applies when no other node confirms the suspicion."),
         paced(
@@ -57,7 +57,7 @@ extension Setting {
             \.node.gossip.seedRetryMaximum,
             "Maximum interval between attempts to contact a seed while no other node is known."),
         paced(
-            "gossip.seedRecall", .duration(.milliseconds(50)...(.seconds(3600))),
+            "gossip.seedRetryConnected", .duration(.milliseconds(50)...(.seconds(3600))),
             \.node.gossip.seedRetryConnected,
             "Maximum interval between attempts to contact a seed once other nodes are known. Sets "
                 + "how soon separate groups of nodes find each other."),
@@ -80,7 +80,7 @@ extension Setting {
             "How long to remember dead or departed nodes that are not in the topology (replica "
                 + "placement), so that stale gossip does not restore their entries."),
         paced(
-            "gossip.maximumMembers", .integer(3...16_384), \.node.gossip.maximumMembers,
+            "gossip.maxMembers", .integer(3...16_384), \.node.gossip.maximumMembers,
             "Maximum number of nodes, alive or not, in the membership list; further ones are "
                 + "rejected."),
     ]

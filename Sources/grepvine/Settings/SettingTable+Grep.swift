@@ -1,4 +1,4 @@
-/// The flags of `grep`: names and meanings are ripgrep's wherever it has the flag.
+/// The flags of `grep`. Flags that ripgrep also has keep its names and meanings.
 extension Setting {
     static let grep: [Setting] = patterns + choosing + showing
 
@@ -8,27 +8,28 @@ extension Setting {
             "A pattern to search for; may be given several times."),
         matching(
             "file", short: "f", .repeated(.raw("FILE")),
-            "Patterns to search for, one on each line of the file."),
-        matching("fixed-strings", short: "F", .toggle, "Patterns are text, not expressions."),
+            "Read patterns from a file, one per line."),
+        matching("fixed-strings", short: "F", .toggle, "Treat patterns as literal strings instead of regular expressions."),
         matching(
             "ignore-case", short: "i", .toggle,
-            "Compare without case. Of -i, -s and -S the last one counts."),
-        matching("case-sensitive", short: "s", .toggle, "Compare with case, as without a flag."),
-        matching("smart-case", short: "S", .toggle, "Like -i unless a pattern has a capital."),
-        matching("word-regexp", short: "w", .toggle, "Match whole words only."),
-        matching("line-regexp", short: "x", .toggle, "Match whole lines only."),
-        matching("invert-match", short: "v", .toggle, "Show the lines that do not match."),
+            "Search case-insensitively. The last of -i, -s and -S takes effect."),
+        matching("case-sensitive", short: "s", .toggle, "Search case-sensitively; this is the default."),
+        matching("smart-case", short: "S", .toggle, "Search case-insensitively unless a pattern contains an uppercase letter."),
+        matching("word-regexp", short: "w", .toggle, "Only show matches surrounded by word boundaries."),
+        matching("line-regexp", short: "x", .toggle, "Only show matches that span an entire line."),
+        matching("invert-match", short: "v", .toggle, "Show lines that do not match."),
         matching(
-            "crlf", .toggle, "A carriage return before a line feed belongs to the line's end."),
+            "crlf", .toggle, "Treat CRLF as a line terminator."),
         matching(
             "max-count", short: "m", isRipgreps: true, .integer(1...Int.max),
-            "Stop in each document after this many lines."),
+            "Limit the number of matching lines per document."),
         matching(
             "limit", .integer(1...Int.max),
-            "Stop after this many lines in all, and tell the cursor of the next page."),
+            "Limit the total number of matching lines, and report a cursor for the next page."),
         matching(
-            "max-answer", .bytes(1...(1 << 50)),
-            "End the page before the document whose hits would make the answer larger than this."),
+            "max-reply-bytes", .bytes(1...(1 << 50)),
+            "Maximum size of one page of results; the page ends before the document that"
+                + " would exceed it."),
         matching(
             "max-bytes", .bytes(1...(1 << 50)),
             "Maximum bytes that each node may scan; beyond it the result is marked incomplete."),
@@ -45,69 +46,69 @@ extension Setting {
     private static let choosing: [Setting] = [
         matching(
             "files", .toggle,
-            "Search files instead of the cluster: the arguments behind the pattern, or what is "
-                + "below the current directory."),
+            "Search local files instead of the cluster: the paths after the pattern, or"
+                + " the current directory."),
         matching(
-            "prefix", .raw("KEYPREFIX"), "Search only keys that begin with this."),
+            "prefix", .raw("KEYPREFIX"), "Search only keys that begin with this prefix."),
         matching(
             "glob", short: "g", .repeated(.text("GLOB")),
-            "Search only keys that match; with ! in front, only keys that do not. Of several globs "
-                + "that match a key the last one decides."),
+            "Search only keys that match this glob; a leading ! excludes matches instead."
+                + " If several globs match a key, the last one takes precedence."),
         matching(
             "content-type", .choice(["bytes", "text", "json"]),
             "Search only documents of this content type."),
         matching(
             "newer-than", .duration(.milliseconds(1)...DurationText.longest),
-            "Search only what was written at most this long ago."),
+            "Search only documents written within this duration."),
         matching(
             "json-path", .repeated(.text("PATH")),
-            "Search only JSON documents in which this path leads to something, or to a value that "
-                + "compares as asked: '$.user.name', '$.items[*].price > 10'. Given several times "
-                + "all must hold, as with && in a path."),
+            "Search only JSON documents in which this path exists or this comparison"
+                + " holds, such as '$.user.name' or '$.items[*].price > 10'. If given several"
+                + " times, all must hold, as with && in a path."),
         matching(
-            "text", short: "a", .toggle, "Documents with NUL bytes are text like all others."),
+            "text", short: "a", .toggle, "Search binary documents (those with NUL bytes) as text."),
         matching(
             "binary", .toggle,
             "Keep searching after a NUL byte and report whether there is a match. Default: stop "
                 + "there."),
         matching(
             "max-depth", isRipgreps: true, .integer(0...10_000),
-            "With --files: levels of directories to go down."),
+            "With --files: maximum depth of directory traversal."),
         matching(
             "max-filesize", isRipgreps: true, .bytes(0...(1 << 50)),
-            "With --files: leave out larger files."),
+            "With --files: skip files larger than this size."),
     ]
 
     private static let showing: [Setting] = [
         output(
             "line-number", short: "n", shortOff: "N", .toggle,
-            "Show line numbers. Default: on a terminal."),
-        output("column", .toggle, "Show where on its line the first match begins, from 1."),
+            "Show line numbers. Enabled by default on a terminal."),
+        output("column", .toggle, "Show the 1-based column of the first match on each line."),
         output(
             "byte-offset", short: "b", .toggle,
-            "Show where in its document a line begins, or with -o a match."),
-        output("vimgrep", .toggle, "Show a line for each match, with line number and column."),
+            "Show the byte offset of each line in its document, or of each match with -o."),
+        output("vimgrep", .toggle, "Print each match on its own line, with line and column numbers."),
         output(
             "heading", .toggle,
-            "Show each key once, above its lines. Default: on a terminal."),
+            "Print each key once, above its matching lines. Enabled by default on a terminal."),
         output(
             "with-filename", short: "H", .toggle,
-            "Show keys. Default: unless one file alone is searched."),
-        output("no-filename", short: "I", .toggle, "Do not show keys."),
-        output("pretty", short: "p", .toggle, "Colours, headings and line numbers."),
-        output("count", short: "c", .toggle, "Show how many lines match in each document."),
-        output("count-matches", .toggle, "Show how many matches are in each document."),
-        output("files-with-matches", short: "l", .toggle, "Show only the keys."),
+            "Print the key with each match. Enabled by default unless a single file is searched."),
+        output("no-filename", short: "I", .toggle, "Never print the key with matching lines."),
+        output("pretty", short: "p", .toggle, "Enable colours, headings and line numbers."),
+        output("count", short: "c", .toggle, "Print only the number of matching lines in each document."),
+        output("count-matches", .toggle, "Print only the number of individual matches in each document."),
+        output("files-with-matches", short: "l", .toggle, "Print only the keys of documents with a match."),
         output(
-            "files-without-match", .toggle, "Show only the keys of documents without a match."),
-        output("null", short: "0", .toggle, "A NUL byte follows each key."),
-        output("only-matching", short: "o", .toggle, "Show only what matched, one per line."),
-        output("quiet", short: "q", .toggle, "Show nothing; stop at the first hit."),
-        output("after-context", short: "A", .integer(0...100_000), "Lines to show after a hit."),
-        output("before-context", short: "B", .integer(0...100_000), "Lines to show before a hit."),
+            "files-without-match", .toggle, "Print only the keys of documents without a match."),
+        output("null", short: "0", .toggle, "Print a NUL byte after each key."),
+        output("only-matching", short: "o", .toggle, "Print only the matched parts of each line, one per output line."),
+        output("quiet", short: "q", .toggle, "Print nothing and stop at the first match."),
+        output("after-context", short: "A", .integer(0...100_000), "Number of lines to show after each match."),
+        output("before-context", short: "B", .integer(0...100_000), "Number of lines to show before each match."),
         output(
             "context", short: "C", .integer(0...100_000),
-            "Lines to show before and after a hit."),
+            "Number of lines to show before and after each match."),
         output(
             "context-separator", .raw("TEXT"),
             "Separator between groups of lines; --no-context-separator for none. Default: --."),
@@ -122,17 +123,17 @@ extension Setting {
             "Separator after each field of a context line. Default: -."),
         output(
             "max-columns", short: "M", .integer(0...Int.max),
-            "Leave out lines that are longer than this many bytes."),
-        output("max-columns-preview", .toggle, "Show the beginning of lines that are too long."),
-        output("trim", .toggle, "Leave out white space at the start of lines."),
+            "Omit lines longer than this many bytes."),
+        output("max-columns-preview", .toggle, "Print a preview of lines that exceed --max-columns."),
+        output("trim", .toggle, "Remove leading whitespace from each printed line."),
         output(
             "sort", .choice(["path", "none"]),
             "Accepted for compatibility with ripgrep; hits are always sorted by key."),
-        output("stats", .toggle, "Say in the end how much was searched and found."),
-        output("json", .toggle, "JSON Lines in ripgrep's schema."),
+        output("stats", .toggle, "Print statistics about the search after the results."),
+        output("json", .toggle, "Print results as JSON Lines, in ripgrep's format."),
         output(
             "explain", .toggle,
-            "Show no hits but how the search is planned, and what each node read for it."),
+            "Print the query plan and each node's search statistics instead of the results."),
     ]
 
     private static func matching(

@@ -1,6 +1,6 @@
 import GrepvineServer
 
-/// How owners keep the same.
+/// Settings for hinted handoff, anti-entropy repair, tombstone purging and scrubbing.
 extension Setting {
     private static let nodes = ["serve", "dev", "config show"]
 

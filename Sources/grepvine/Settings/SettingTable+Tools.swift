@@ -3,19 +3,19 @@ extension Setting {
     static let load: [Setting] = [
         Setting(
             flag: "prefix", .raw("TEXT"), default: .text(""), .load, for: ["load"],
-            "Put this before every key."),
+            "Prefix to prepend to every key."),
         Setting(
             flag: "strip", .raw("TEXT"), default: .text(""), .load, for: ["load"],
-            "Take this off the front of every path that begins with it."),
+            "Prefix to remove from each path when forming its key."),
         Setting(
             flag: "concurrency", .integer(1...4096), default: .text("64"), .load,
-            for: ["load"], "Documents in flight at once."),
+            for: ["load"], "Maximum number of documents in flight."),
     ]
 
     static let bench: [Setting] = [
         measured(
             "resp", .list(.address(port: nil)),
-            "Measure servers that speak the Redis protocol, at these addresses."),
+            "Addresses of Redis-protocol servers to benchmark."),
         measured(
             "mode", .choice(["proxy", "direct", "both"]), default: "both",
             "How requests are routed: proxy sends all through one node, direct sends each to the "
@@ -34,7 +34,7 @@ extension Setting {
         measured(
             "keys", .integer(1...100_000_000), default: "1000000",
             "Number of keys, loaded first and then picked uniformly at random."),
-        measured("size", .integer(1...(1 << 20)), default: "64", "Bytes in each value."),
+        measured("size", .integer(1...(1 << 20)), default: "64", "Size of each value, in bytes."),
         measured(
             "seconds", .integer(1...3600), default: "2",
             "Duration of one benchmark round, in seconds."),
@@ -43,16 +43,16 @@ extension Setting {
             "Number of benchmark rounds; the median is reported."),
         measured(
             "rate", .integer(1...100_000_000),
-            "With --resp: offer this many operations a second, whatever the server does, and "
-                + "measure from when each was due. Default: as many as it answers."),
+            "With --resp: send this many operations per second regardless of replies, and"
+                + " measure latency from each scheduled send time. Default: no rate limit."),
         measured(
             "server-pid", .list(.integer(1...Int.max)),
-            "With --resp: also report the processor time that these processes, one for each "
-                + "server, spend on an operation."),
+            "With --resp: process IDs of the servers, in the same order, to report their"
+                + " CPU time per operation."),
         measured(
             "grep", .repeated(.text("PATTERN")),
-            "Measure greps of what the cluster holds instead, one after the other; several "
-                + "patterns are measured in turn."),
+            "Benchmark grep with this pattern on the cluster's existing data, one query"
+                + " at a time. May be given several times."),
         measured(
             "seed", .integer(0...Int.max), default: "1",
             "Seed for the random choice of keys."),

@@ -1,6 +1,6 @@
 import GrepvineServer
 
-/// Every setting of every command. Order here is the order in help and in `config show`.
+/// The table of all settings of all commands, in the order used by help and `config show`.
 extension Setting {
     static let all: [Setting] =
         serve + chaos + repair + gossip + connection + grep + load + bench + general
@@ -37,8 +37,8 @@ extension Setting {
             key: "resp.mode", .choice(of: NodeConfiguration.RESPMode.self), to: \.node.respMode,
             .node,
             for: nodes,
-            "How Redis clients are routed. proxy: any node serves any key. cluster: a node that "
-                + "is not a replica of the key answers MOVED."),
+            "How Redis clients are routed. proxy: any node serves any key. cluster: a"
+                + " node that is not a replica of the key replies with MOVED."),
         Setting(
             key: "cores", .integer(1...64), default: .text("1"), .node, for: serving,
             "Number of CPU cores to use; the process runs one cluster node per core."),
@@ -80,7 +80,7 @@ extension Setting {
             key: "read.consistency", .choice(of: Consistency.self), to: \.node.readConsistency,
             .cluster,
             for: nodes,
-            "Default consistency level of reads: how many replicas must answer."),
+            "Default consistency level of reads: how many replicas must reply."),
         Setting(
             key: "write.consistency", .choice(of: Consistency.self), to: \.node.writeConsistency,
             .cluster,
@@ -134,7 +134,7 @@ extension Setting {
         Setting(
             key: "max.memory", .bytes((16 << 20)...(1 << 46)), to: \.node.limits.memory, .limits,
             for: nodes,
-            "Memory limit for data and indexes. --eviction says what happens at this limit."),
+            "Memory limit for data and indexes. --eviction selects the behaviour at this limit."),
         Setting(
             key: "eviction", .choice(of: Eviction.self), to: \.node.limits.eviction,
             .limits, for: nodes,
@@ -150,7 +150,7 @@ extension Setting {
             for: nodes,
             "Maximum number of client connections, over all ports."),
         Setting(
-            key: "client.patience", .duration(.milliseconds(100)...(.seconds(3600))),
+            key: "client.timeout", .duration(.milliseconds(100)...(.seconds(3600))),
             to: \.patience, .limits, for: nodes,
             "Time that a client may take to finish sending a request or to read its replies "
                 + "before it is disconnected."),
@@ -175,7 +175,7 @@ extension Setting {
     private static let connection: [Setting] = [
         Setting(
             key: "server", .list(.node), default: .text("127.0.0.1:7946"), .connection,
-            for: clients, "Nodes to ask, first to last; one that answers is enough."),
+            for: clients, "Addresses of nodes to connect to, tried in order; one reachable node is enough."),
         Setting(
             flag: "server", .node, .connection, for: ["config show"],
             "Show the settings of this running node instead."),
@@ -184,23 +184,23 @@ extension Setting {
             default: .text("5s"), .connection,
             for: clients.filter { !(["grep", "await-sync"] + listings).contains($0) }
                 + ["config show"],
-            "Longest wait for one answer."),
+            "Timeout for each request."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: ["grep"],
-            "Longest wait for the whole search."),
+            "Timeout for the entire search."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: listings,
-            "Longest wait for each fifty thousand keys."),
+            "Timeout for listing each page of 50,000 keys."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("60s"), .connection, for: ["await-sync"],
-            "Longest wait for all replicas to be in sync."),
+            "Maximum time to wait for all replicas to be in sync."),
         Setting(
             key: "consistency", .choice(of: Consistency.self), default: .none, .connection,
             for: ["get", "set", "del", "ttl", "expire", "load", "bench", "restore"],
-            "Consistency level: how many replicas must answer. Default: the node's setting."),
+            "Consistency level: how many replicas must reply. Default: the node's setting."),
         Setting(
             flag: "wait", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .general,
             for: ["lock"],
@@ -211,7 +211,7 @@ extension Setting {
             "Time until the lock expires if its holder dies."),
         Setting(
             flag: "nodes", .integer(1...9), default: .text("3"), .general, for: ["dev"],
-            "How many nodes; ports count up from the first node's."),
+            "Number of nodes to run, on consecutive ports."),
         Setting(
             flag: "ttl", .duration(.milliseconds(1)...DurationText.longest), .general,
             for: ["set"], "Time until the key expires. Default: never."),
@@ -242,7 +242,7 @@ extension Setting {
     private static let general: [Setting] = [
         Setting(
             flag: "prefix", .raw("KEYPREFIX"), .general, for: listings + ["del"],
-            "Only keys that begin with this."),
+            "Only keys that begin with this prefix."),
         Setting(
             flag: "glob", short: "g", .repeated(.text("GLOB")), .general,
             for: listings + ["del"],
@@ -259,7 +259,7 @@ extension Setting {
             "Print only the number of keys."),
         Setting(
             flag: "null", short: "0", .toggle, .output, for: ["keys"],
-            "A NUL byte follows each key instead of a line feed, as `xargs -0` wants it."),
+            "Terminate each key with a NUL byte instead of a newline, for `xargs -0`."),
         Setting(
             flag: "json", .toggle, .output,
             for: [

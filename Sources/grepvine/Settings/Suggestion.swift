@@ -1,6 +1,7 @@
-/// The nearest known name to one that is not known.
+/// Finds "did you mean" suggestions for a misspelled command, flag or setting.
 enum Suggestion {
-    /// Nil unless the best candidate is near enough to be meant: a third of its length may differ.
+    /// Returns the candidate with the smallest edit distance, if that is at most a third of the
+    /// longer name. Otherwise returns the only candidate that begins with `name`, or nil.
     static func nearest(to name: String, among candidates: some Sequence<String>) -> String? {
         let wanted = Array(name.lowercased().utf8)
         var best: (distance: Int, name: String)?
@@ -16,7 +17,7 @@ enum Suggestion {
         return best?.name ?? extended(name, among: candidates)
     }
 
-    /// `; did you mean NAME?`, or nothing.
+    /// Returns `; did you mean NAME?`, or an empty string if no candidate is close.
     static func hint(
         for name: String, among candidates: some Sequence<String>,
         shown: (String) -> String = { $0 }
@@ -24,7 +25,8 @@ enum Suggestion {
         nearest(to: name, among: candidates).map { "; did you mean \(shown($0))?" } ?? ""
     }
 
-    /// Insertions, deletions, substitutions and swaps of neighbours that turn one into the other.
+    /// Returns the number of insertions, deletions, substitutions and adjacent transpositions
+    /// between two strings (optimal string alignment distance).
     static func editDistance(_ left: [UInt8], _ right: [UInt8]) -> Int {
         guard !left.isEmpty, !right.isEmpty else { return max(left.count, right.count) }
         var beforeLast: [Int] = []
@@ -46,7 +48,8 @@ enum Suggestion {
         return last[right.count]
     }
 
-    /// The only candidate that begins with the name, when it is at least three letters.
+    /// Returns the only candidate that begins with `name`, provided that `name` has at least three
+    /// bytes.
     private static func extended(_ name: String, among candidates: some Sequence<String>) -> String?
     {
         guard name.utf8.count >= 3 else { return nil }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Truth as people write it.
+/// Parses boolean settings: `true`, `yes`, `on` or `1`, and their opposites.
 enum ToggleText {
     static func parse(_ text: String) -> Bool? {
         switch text.lowercased() {
@@ -12,7 +12,7 @@ enum ToggleText {
     }
 }
 
-/// Sizes as people write them: `64`, `512k`, `8m`, `1.5GiB`. Powers of 1024.
+/// Parses and formats byte sizes such as `64`, `512k`, `8m` and `1.5GiB`. Units are powers of 1024.
 enum ByteText {
     static func parse(_ text: String) -> Int? {
         guard let (amount, unit) = splitNumber(text), let scale = scale(of: unit) else {
@@ -22,7 +22,7 @@ enum ByteText {
         return bytes < Double(Int.max) ? Int(bytes) : nil
     }
 
-    /// The shortest exact form: 8388608 is `8m`.
+    /// Formats a size in the largest unit that is exact: 8388608 is `8m`.
     static func text(_ bytes: Int) -> String {
         for (suffix, scale) in [("t", 1 << 40), ("g", 1 << 30), ("m", 1 << 20), ("k", 1 << 10)]
         where bytes >= scale && bytes % scale == 0 {
@@ -43,12 +43,13 @@ enum ByteText {
     }
 }
 
-/// Times as people write them: `500ms`, `2s`, `1.5h`. A bare number has no unit and is refused.
+/// Parses and formats durations such as `500ms`, `2s` and `1.5h`. The unit is required.
 enum DurationText {
-    /// A hundred years. Nanoseconds end at 292, and sums of a time and the clock must fit, too.
+    /// The maximum duration, 100 years. 64-bit nanoseconds overflow at 292 years, and a duration
+    /// added to the current time must still fit.
     static let longest = Duration.seconds(36_500 * 86_400)
 
-    /// Nil for what is no time, and for more than the longest.
+    /// Returns nil if `text` is malformed or exceeds `maxDuration`.
     static func parse(_ text: String) -> Duration? {
         guard let (amount, unit) = splitNumber(text), let seconds = seconds(in: unit),
             amount * seconds <= Double(longest.components.seconds)
@@ -56,7 +57,7 @@ enum DurationText {
         return .nanoseconds(Int64((amount * seconds * 1e9).rounded()))
     }
 
-    /// The largest unit that is exact: 120 s is `2m`.
+    /// Formats a duration in the largest unit that is exact: 120 s is `2m`.
     static func text(_ duration: Duration) -> String {
         let milliseconds = duration.wholeMilliseconds
         for (suffix, scale) in [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)]
@@ -79,18 +80,18 @@ enum DurationText {
     }
 }
 
-/// Addresses as people write them: `n1:7946`, `[::1]:7946`, and `n1` where a port can be assumed.
+/// Parses addresses such as `n1:7946` and `[::1]:7946`, or `n1` if there is a default port.
 enum AddressText {
     static func parse(_ text: String, port: UInt16?) -> Address? {
         if let address = Address(text) { return address.port > 0 ? address : nil }
         return port.flatMap { Address("\(text):\($0)") }
     }
 
-    /// A name that may be looked up, or a number; neither with a port.
+    /// Returns whether `text` is a valid host name or IP address, without a port.
     static func isHost(_ text: String) -> Bool {
         let labels = text.split(separator: ".", omittingEmptySubsequences: false)
         let isNumeric = SocketAddress(Address(host: text, port: 1)) != nil
-        // The system takes `1.2.3` for 1.2.0.3, and nobody means that.
+        // The resolver would read `1.2.3` as 1.2.0.3, which is almost certainly a typo.
         if isNumeric { return text.contains(":") || labels.count == 4 }
         return text.utf8.count <= 253 && labels.last?.contains { !$0.isNumber } == true
             && labels.allSatisfy { label in
@@ -102,7 +103,8 @@ enum AddressText {
     }
 }
 
-/// Chances as people write them: `10%`, `0.5%`. A bare number may mean either and is refused.
+/// Parses probabilities such as `10%` and `0.5%`. The percent sign is required, because a bare
+/// number could be a fraction or a percentage.
 enum ChanceText {
     static func parse(_ text: String) -> Chance? {
         guard let (amount, unit) = splitNumber(text), unit == "%", amount <= 100 else { return nil }
@@ -110,7 +112,8 @@ enum ChanceText {
     }
 }
 
-/// `1.5h` is 1.5 and `h`. Digits and at most one point; no sign, no exponent.
+/// Splits `1.5h` into 1.5 and `h`. The number has digits and at most one decimal point, with no
+/// sign or exponent.
 private func splitNumber(_ text: String) -> (amount: Double, unit: Substring)? {
     let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
     guard digits.first?.isNumber == true, let amount = Double(digits), amount.isFinite else {

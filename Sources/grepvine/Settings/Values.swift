@@ -1,14 +1,14 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Where a value came from.
+/// The source of a setting's value: its default, a file, an environment variable or a flag.
 enum Origin: Hashable, Sendable {
     case fallback
     case file(String)
     case environment(String)
     case flag(String)
 
-    /// As `config show` prints it.
+    /// The source as `config show` prints it.
     var description: String {
         switch self {
         case .fallback: "default"
@@ -19,37 +19,38 @@ enum Origin: Hashable, Sendable {
     }
 }
 
-/// The settings of one command, each with the source that won: flag over environment over file
-/// over default. Everything in here is already checked against its kind.
+/// The validated setting values of one command, each with its source. Precedence is flag, then
+/// environment, then configuration file, then default.
 struct Values: Sendable {
+    /// The value of one setting and its source.
     struct Value: Hashable, Sendable {
         /// One element unless the kind is a list.
         var parts: [Word]
         var origin: Origin
     }
 
-    /// In the order of the table.
+    /// The settings that the command accepts, in table order.
     let settings: [Setting]
     private var values: [String: Value] = [:]
-    /// The flags of the command line as they came.
+    /// The flags given on the command line, in order.
     private var given: [String] = []
-    /// What a person should know about them, though it is no mistake.
+    /// Warnings to print, such as for a flag that was given twice.
     private(set) var notices: [String] = []
 
     init(_ settings: [Setting]) { self.settings = settings }
 
-    /// Nil when nothing set it and it has no default.
+    /// Returns nil if the setting is unset and has no default.
     subscript(flag: String) -> Value? { values[flag] }
 
-    /// A later source replaces an earlier one whole. A flag that comes again adds up, counts
-    /// instead, or is refused, as its setting says: nothing is dropped in silence.
+    /// Validates and sets a value, replacing any from an earlier source. A repeated flag
+    /// accumulates, overrides or is rejected, according to the setting's repeat policy.
     mutating func set(_ setting: Setting, to word: Word, from origin: Origin) throws(Stop) {
         let parts = setting.kind.parts(of: word).map(setting.kind.canonical)
         for part in parts where !setting.kind.accepts(part) {
             let shown = setting.isSecret ? "…" : "\(part)"
             let allowed = part.text == nil ? "UTF-8" : setting.kind.allowed
             throw Stop(
-                "\(origin.source(of: setting)): `\(shown)` is not valid; it must be \(allowed)")
+                "\(origin.source(of: setting)): invalid value `\(shown)`; expected \(allowed)")
         }
         if case .flag(let flag) = origin {
             given.append(setting.flag)
@@ -60,17 +61,17 @@ struct Values: Sendable {
                     return
                 case .lastCounts: break
                 case .lastCountsAloud:
-                    notices.append("\(flag) is given twice; the last one counts")
+                    notices.append("\(flag) was given more than once; using the last value")
                 case .refused:
-                    throw Stop("\(flag) is given twice; it takes one value")
+                    throw Stop("\(flag) cannot be given more than once")
                 }
             }
         }
         values[setting.flag] = Value(parts: parts, origin: origin)
     }
 
-    /// Fills what no source set: first what depends on nothing, then what other settings say.
-    /// `hostName` is this machine's.
+    /// Applies defaults to unset settings: constant defaults first, then those derived from other
+    /// settings. `hostName` is the local machine's name.
     mutating func fillDefaults(hostName: String) {
         let isDerived = Dictionary(grouping: settings) { $0.fallback.isDerived }
         for setting in (isDerived[false] ?? []) + (isDerived[true] ?? [])
@@ -108,21 +109,21 @@ extension Values {
 
     func texts(_ flag: String) -> [String] { words(flag).map(\.description) }
 
-    /// As they were given, whatever bytes they are.
+    /// Returns the setting's values as raw bytes.
     func words(_ flag: String) -> [Word] {
         assertKnown(flag)
         return values[flag]?.parts ?? []
     }
 
-    /// The only value, whatever bytes it is.
+    /// Returns the value of a single-valued setting as raw bytes.
     func word(_ flag: String) -> Word? { words(flag).first }
 
     func optionalToggle(_ flag: String) -> Bool? { optionalText(flag).flatMap(ToggleText.parse) }
 
-    /// Off unless something turned it on.
+    /// Returns a boolean setting; false if it is unset.
     func toggle(_ flag: String) -> Bool { optionalToggle(flag) ?? false }
 
-    /// The last one given among mutually exclusive flags, which is the one that counts.
+    /// Returns whichever of these mutually exclusive flags was enabled last on the command line.
     func latest(of flags: [String]) -> String? {
         given.last { flags.contains($0) && toggle($0) }
     }
@@ -167,7 +168,8 @@ extension Values {
         optionalText(flag).map { needed(flag, Consistency($0)) }
     }
 
-    /// Every value with its origin, in the order of the table.
+    /// Every setting that has a configuration key, with its value and source, in table order.
+    /// Secrets are redacted.
     var listed: [SettingValue] {
         settings.filter { $0.key != nil }.map { setting in
             let value = values[setting.flag]
@@ -178,21 +180,22 @@ extension Values {
         }
     }
 
-    /// Asking for what the command does not take is our mistake, not the user's.
+    /// Traps if the command does not declare `flag`, which is a programming error.
     private func assertKnown(_ flag: String) {
-        precondition(settings.contains { $0.flag == flag }, "no setting --\(flag) here")
+        precondition(settings.contains { $0.flag == flag }, "the command does not declare --\(flag)")
     }
 
     private func needed<Parsed>(_ flag: String, _ value: Parsed?) -> Parsed {
         guard let value else {
-            preconditionFailure("--\(flag) passed its check but has no value of this type")
+            preconditionFailure("--\(flag) passed validation but has no value of the requested type")
         }
         return value
     }
 }
 
 extension Origin {
-    /// What an error points at: the flag, the variable, or the key in its file.
+    /// Names the source in an error message: the flag, the environment variable, or the file and
+    /// key.
     fileprivate func source(of setting: Setting) -> String {
         switch self {
         case .fallback: "default of \(setting.name)"
@@ -204,6 +207,6 @@ extension Origin {
 }
 
 extension Values.Value {
-    /// Several as one text with commas.
+    /// The value as text; list elements are joined with commas.
     fileprivate var text: String { parts.map(\.description).joined(separator: ",") }
 }

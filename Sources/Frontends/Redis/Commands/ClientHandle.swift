@@ -48,7 +48,8 @@ struct ClientHandle {
         return request
     }
 
-    /// Runs the encoded commands of a transaction before the rest of the input. See `Replay`.
+    /// Runs the encoded commands of a transaction before the rest of the input. See
+    /// `CommandReplay`.
     func replay(_ commands: [UInt8], count: Int, isInOrder: Bool, prefixed: Int?) {
         connection.replay.begin(commands, count: count, isInOrder: isInOrder, prefixed: prefixed)
     }
@@ -56,9 +57,9 @@ struct ClientHandle {
     /// Closes the connection once the pending replies are sent.
     func close() { connection.isOver = true }
 
-    /// `HELP` of a command with subcommands.
+    /// Replies to the HELP subcommand of `command` with pairs of syntax and description.
     func respondWithHelp(_ command: String, _ lines: [(String, String)], _ output: inout IOBuffer) {
-        let lines = lines + [("HELP", "This.")]
+        let lines = lines + [("HELP", "Print this help.")]
         respond(&output) {
             $0.appendArrayHeader(lines.count * 2 + 1)
             $0.appendSimpleString("\(command) <subcommand> [<arg> ...]. Subcommands are:")
@@ -69,7 +70,7 @@ struct ClientHandle {
         }
     }
 
-    /// The error for an unknown subcommand.
+    /// Replies with the error for an unknown subcommand or a wrong number of arguments.
     func rejectSubcommand(_ command: String, _ word: String, _ output: inout IOBuffer) {
         respond(&output) {
             $0.appendError(

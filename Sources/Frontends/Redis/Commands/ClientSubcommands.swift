@@ -56,28 +56,33 @@ enum ClientSubcommands {
             client.respondWithHelp(
                 "CLIENT",
                 [
-                    ("GETNAME", "The name of this connection."), ("ID", "Its id."),
-                    ("GETREDIR", "Who is told what to forget instead of it; -1 for nobody."),
-                    ("INFO", "What CLIENT LIST says about it."),
+                    ("GETNAME", "Return the name of the current connection."), ("ID", "Return the ID of the current connection."),
+                    ("GETREDIR", "Return the ID of the client that receives this connection's"
+                        + " invalidation messages: 0 if not redirected, -1 if tracking is"
+                        + " off."),
+                    ("INFO", "Return information about the current connection, in the format"
+                        + " of CLIENT LIST."),
                     (
                         "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | SKIPME <yes|no>",
-                        "Closes connections."
+                        "Close the connections that match the address or filters."
                     ),
-                    ("LIST [TYPE <type>] [ID <id> [<id> ...]]", "The Redis clients of this node."),
+                    ("LIST [TYPE <type>] [ID <id> [<id> ...]]", "Return information about the Redis clients connected to this node."),
                     (
                         "REPLY <ON|OFF|SKIP>",
-                        "Whether commands get replies; SKIP is for the next one."
+                        "Turn replies on or off. SKIP suppresses the reply to the next command."
                     ),
-                    ("SETINFO <LIB-NAME|LIB-VER> <value>", "Tells which library the client uses."),
-                    ("SETNAME <name>", "Gives this connection a name."),
+                    ("SETINFO <LIB-NAME|LIB-VER> <value>", "Set the name or version of the client library."),
+                    ("SETNAME <name>", "Set the name of the current connection."),
                     (
                         "TRACKING (ON|OFF) [REDIRECT <id>]",
-                        "Tells a client that keeps values to forget them, five times a second."
+                        "Control client-side caching. The client's entire cache is"
+                            + " invalidated five times per second."
                     ),
-                    ("TRACKINGINFO", "Whether it is told so."),
+                    ("TRACKINGINFO", "Return the client-side caching settings of the current connection."),
                     (
                         "UNBLOCK <id> [TIMEOUT|ERROR]",
-                        "Ends the wait of a client of this node, as in BLPOP."
+                        "Unblock a client of this node that is blocked in a command such"
+                            + " as BLPOP."
                     ),
                 ], &output)
         default:
@@ -120,7 +125,8 @@ enum ClientSubcommands {
         }
     }
 
-    /// Which keys and prefixes it is about makes no difference: all values are to be forgotten.
+    /// Implements CLIENT TRACKING. Options that select keys or prefixes are ignored, because every
+    /// invalidation message covers all keys.
     private static func track(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
         _ output: inout IOBuffer
@@ -138,7 +144,7 @@ enum ClientSubcommands {
         } else if client.state.version == .two, words[2] == "ON" {
             return client.respond(&output) {
                 $0.appendError(
-                    "ERR CLIENT TRACKING ON without REDIRECT needs RESP3: say HELLO 3 first")
+                    "ERR CLIENT TRACKING ON without REDIRECT requires RESP3; send HELLO 3 first")
             }
         }
         node.publishing.subscriptions.trackers[client.id] = words[2] == "ON" ? target : nil
@@ -165,13 +171,15 @@ enum ClientSubcommands {
         client.respond(&output) { $0.appendOK() }
     }
 
-    /// Only the runtime knows the other connections.
+    /// Implements CLIENT LIST and CLIENT INFO through an effect, because only the runtime knows the
+    /// other connections.
     private static func list(_ client: ClientHandle, _ filter: ClientFilter, _ node: inout Node) {
         let number = client.reserveReply(.clients)
         node.context.effects.append(.clients(filter, number))
     }
 
-    /// `CLIENT KILL ADDRESS`, which answers OK, or filters, which answer how many there were.
+    /// Implements CLIENT KILL. The `ip:port` form replies OK; the filter form replies with the
+    /// number of clients closed.
     private static func kill(
         _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
         _ output: inout IOBuffer
@@ -192,7 +200,7 @@ enum ClientSubcommands {
 }
 
 extension ClientFilter {
-    /// Parses the filters of CLIENT KILL. The asker is left out unless SKIPME is `no`.
+    /// Parses the filters of CLIENT KILL. The requesting client is excluded unless SKIPME is `no`.
     init(
         killing arguments: RESPArguments, by asker: UInt64
     ) throws(RESPArgumentError) {

@@ -9,22 +9,22 @@ enum ClusterCommands {
     static let rows: [RESPCommandSpec] = [
         RESPCommandSpec(
             "cluster", -2, "cluster",
-            "SLOTS, SHARDS, NODES, INFO, MYID, KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT."
+            "Reports the cluster's nodes and hash slots. See CLUSTER HELP."
         ) { cluster($0, $1, node: $2, output: &$3) }
     ]
 
     /// Connection modes of Redis Cluster, which have no effect here.
     static let modeRows: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "readonly", 1, "cluster", "Accepted; every owner answers reads.", changesNothing),
+            "readonly", 1, "cluster", "Has no effect, because every replica serves reads.", changesNothing),
         RESPCommandSpec(
-            "readwrite", 1, "cluster", "Accepted; every owner answers reads.", changesNothing),
-        RESPCommandSpec("asking", 1, "cluster", "Accepted; it changes nothing.", changesNothing),
+            "readwrite", 1, "cluster", "Has no effect, because every replica serves reads and writes.", changesNothing),
+        RESPCommandSpec("asking", 1, "cluster", "Has no effect; accepted for compatibility with Redis Cluster clients.", changesNothing),
     ]
 
     /// Commands that Redis does not have.
     static let extensionRows: [RESPCommandSpec] = [
-        RESPCommandSpec("explain", 2, "grepvine", "Slot, partition, owners and route of a key.") {
+        RESPCommandSpec("explain", 2, "grepvine", "Returns the slot, partition, owners and route of a key.") {
             $0.submit(
                 Asking(.explanation, .explanation, parts: 1), $1, node: &$2, output: $3)
         }
@@ -34,7 +34,8 @@ enum ClusterCommands {
         client.respond(&output) { $0.appendOK() }
     }
 
-    /// In cluster mode: MOVED for a key of other owners, CROSSSLOT for keys of several slots.
+    /// Returns the error that redirects a command in cluster mode: MOVED if this node does not own
+    /// the key, CROSSSLOT if the keys span slots. Returns nil if the command can run here.
     static func redirection(
         _ spec: RESPCommandSpec, _ arguments: RESPArguments, _ node: borrowing Node
     ) -> String? {
@@ -46,7 +47,7 @@ enum ClusterCommands {
         guard slots.allSatisfy({ $0 == slot }) else {
             return "CROSSSLOT Keys in request don't hash to the same slot"
         }
-        // When no owner can be reached, this node says so itself.
+        // If no owner is reachable, the command runs on this node, which reports the failure.
         guard !topology.isOwner(node.id, of: slot.partition),
             let owner = node.context.master(of: slot.partition, node.replica).flatMap({
                 topology.member($0)
@@ -100,14 +101,14 @@ enum ClusterCommands {
             client.respondWithHelp(
                 "CLUSTER",
                 [
-                    ("COUNTKEYSINSLOT <slot>", "How many keys of a slot this node has."),
-                    ("GETKEYSINSLOT <slot> <count>", "Some of them."),
-                    ("INFO", "Whether all slots are served."),
-                    ("KEYSLOT <key>", "The slot of a key."), ("MYID", "The id of this node."),
-                    ("NODES", "The members, with the slots that each is the master of."),
-                    ("REPLICAS <node-id>", "None: every node is a master."),
-                    ("SHARDS", "The masters with their slots."),
-                    ("SLOTS", "Ranges of slots with their master."),
+                    ("COUNTKEYSINSLOT <slot>", "Return the number of keys that this node stores in <slot>."),
+                    ("GETKEYSINSLOT <slot> <count>", "Return up to <count> keys that this node stores in <slot>."),
+                    ("INFO", "Return the state of the cluster and how many slots are served."),
+                    ("KEYSLOT <key>", "Return the hash slot of <key>."), ("MYID", "Return the ID of this node."),
+                    ("NODES", "Return the cluster's nodes and the slots that each is the master of."),
+                    ("REPLICAS <node-id>", "Return an empty list, because every node is reported as a master."),
+                    ("SHARDS", "Return each master and its slot ranges."),
+                    ("SLOTS", "Return each slot range and its master."),
                 ], &output)
         default:
             client.respond(&output) {
@@ -118,7 +119,7 @@ enum ClusterCommands {
         }
     }
 
-    /// Live keys that this node itself stores.
+    /// Returns up to `limit` live keys of `slot` from the local store.
     private static func keys(in slot: Slot, limit: Int, _ node: borrowing Node) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         guard limit > 0 else { return keys }
@@ -152,12 +153,12 @@ enum ClusterCommands {
         }
     }
 
-    /// A shard for each member that is somewhere.
+    /// Writes the reply to CLUSTER SHARDS, with one shard per reachable member.
     private static func append(
         _ client: ClientHandle, shardsOf view: ClusterView, _ members: [Member],
         _ output: inout IOBuffer
     ) {
-        let present = members.indices.filter { view.faces[$0].standing != .away }
+        let present = members.indices.filter { view.faces[$0].availability != .away }
         output.appendArrayHeader(present.count)
         for index in present {
             let ranges = view.ranges(of: index)
@@ -189,12 +190,13 @@ enum ClusterCommands {
 }
 
 extension NodeID {
-    /// Forty digits, which is what Redis clients expect of a node id.
+    /// The node ID padded to the 40 hex digits that Redis clients expect.
     var redisID: String { description + "00000000" }
 }
 
 extension Node {
-    /// Redis clients are told to go to an owner of the partition.
+    /// Returns true if requests for `partition` get a MOVED redirection: the node is in cluster
+    /// mode and is not an owner.
     func redirects(_ partition: Partition) -> Bool {
         context.configuration.respMode == .cluster && !context.isOwner(of: partition)
     }

@@ -5,7 +5,6 @@ import GrepvineTransport
 
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
-    /// COMMAND.
     static func run(_ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer) {
         let word = arguments.count > 1 ? String(argument: arguments[1]).uppercased() : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }
@@ -21,14 +20,14 @@ enum CommandSubcommands {
             client.respondWithHelp(
                 "COMMAND",
                 [
-                    ("(no subcommand)", "All commands with arity, flags and keys."),
-                    ("COUNT", "How many there are."),
-                    ("DOCS [<command> ...]", "What they do."),
-                    ("GETKEYS <full-command>", "The keys in a command."),
-                    ("INFO [<command> ...]", "The same of some commands."),
+                    ("(no subcommand)", "Return the arity, flags and key positions of all commands."),
+                    ("COUNT", "Return the number of commands."),
+                    ("DOCS [<command> ...]", "Return the summary and group of the given commands, or of all commands."),
+                    ("GETKEYS <full-command>", "Return the keys that a full command accesses."),
+                    ("INFO [<command> ...]", "Return the arity, flags and key positions of the given commands."),
                     (
                         "LIST [FILTERBY <MODULE <name>|ACLCAT <category>|PATTERN <glob>>]",
-                        "Their names."
+                        "Return the names of all commands, optionally filtered."
                     ),
                 ], &output)
         case "GETKEYS": keys(client, arguments, &output)
@@ -91,7 +90,7 @@ enum CommandSubcommands {
         output.appendBulk("range")
         output.appendBulk("spec")
         output.appendMapHeader(3, client.state.version)
-        // Counted from the first key.
+        // A non-negative `lastkey` is relative to the first key.
         let last = spec.keys.last < 0 ? spec.keys.last : spec.keys.last - spec.keys.first
         for (name, value) in [("lastkey", last), ("keystep", spec.keys.step), ("limit", 0)] {
             output.appendBulk(name)
@@ -126,7 +125,7 @@ enum CommandSubcommands {
         }
     }
 
-    /// COMMAND GETKEYS command argument …
+    /// Implements `COMMAND GETKEYS command [argument …]`.
     private static func keys(
         _ client: ClientHandle, _ arguments: RESPArguments, _ output: inout IOBuffer
     ) {

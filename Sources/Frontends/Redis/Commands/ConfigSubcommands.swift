@@ -3,8 +3,8 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// The subcommands of CONFIG. It has the settings that Redis tools read, under Redis's names; only
-/// a few can be changed at run time.
+/// The subcommands of CONFIG. They expose the settings that Redis tools read, under Redis's names.
+/// Only a few can be changed at run time.
 enum ConfigSubcommands {
     private static let changeable = [
         "slowlog-log-slower-than", "slowlog-max-len", "latency-monitor-threshold",
@@ -59,18 +59,19 @@ enum ConfigSubcommands {
             client.respondWithHelp(
                 "CONFIG",
                 [
-                    ("GET <pattern> [<pattern> ...]", "Settings under Redis's names."),
-                    ("RESETSTAT", "INFO counts anew."),
+                    ("GET <pattern> [<pattern> ...]", "Return the parameters that match the glob-style patterns, with"
+                        + " their values."),
+                    ("RESETSTAT", "Reset the statistics reported by INFO."),
                     (
                         "SET <name> <value> [<name> <value> ...]",
-                        "Changes \(changeable.joined(separator: ", "))."
+                        "Set parameters. Supported: \(changeable.joined(separator: ", "))."
                     ),
                 ], &output)
         default: client.rejectSubcommand("CONFIG", word, &output)
         }
     }
 
-    /// All of them or none.
+    /// Implements CONFIG SET. If any parameter is rejected, none is changed.
     private static func change(
         _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
         _ output: inout IOBuffer
@@ -78,13 +79,15 @@ enum ConfigSubcommands {
         var limits = client.log.limits
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let name = String(argument: arguments[index]).lowercased()
-            // What it is already, as programs say to be sure of it.
+            // Accept any parameter that is set to its current value; applications do this at
+            // startup.
             if let known = settings(client, node).first(where: { $0.name == name }),
                 known.value == String(argument: arguments[index + 1])
             {
                 continue
             }
-            // Who listens hears of them, and nobody else has any trouble with it.
+            // Keyspace notifications are always on for subscribers, so any supported set of event
+            // classes is accepted and ignored.
             if name == notifications,
                 String(argument: arguments[index + 1]).allSatisfy("AKEg$lshzxetd".contains)
             {
@@ -93,8 +96,8 @@ enum ConfigSubcommands {
             guard name != notifications else {
                 return client.respond(&output) {
                     $0.appendError(
-                        "ERR CONFIG SET failed (possibly related to argument '\(name)') - take no"
-                            + " letters but those of AKEg$lshzxetd: other events are not told")
+                        "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
+                            + " unsupported event class, use only 'AKEg$lshzxetd'")
                 }
             }
             guard changeable.contains(name) else {
@@ -102,8 +105,9 @@ enum ConfigSubcommands {
                 return client.respond(&output) {
                     $0.appendError(
                         isKnown
-                            ? "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
-                                + " set it when the node starts"
+                            ? "ERR CONFIG SET failed (possibly related to argument"
+                                + " '\(name)') - this parameter cannot be changed at run"
+                                + " time"
                             : "ERR Unknown option or number of arguments for CONFIG SET - '\(name)'"
                     )
                 }

@@ -5,27 +5,27 @@ import GrepvineTransport
 /// Commands that inspect or change the connection itself.
 enum ConnectionCommands {
     static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("ping", -1, "connection", "Answers PONG.", traits: .whileListening) {
+        RESPCommandSpec("ping", -1, "connection", "Returns PONG, or the given message.", traits: .whileListening) {
             ping($0, $1, output: &$3)
         },
-        RESPCommandSpec("echo", 2, "connection", "Answers its argument.") {
+        RESPCommandSpec("echo", 2, "connection", "Returns the given string.") {
             client, arguments, _, output in
             client.respond(&output) { $0.appendBulk(arguments[1]) }
         },
-        RESPCommandSpec("hello", -1, "connection", "Chooses the protocol, 2 or 3.") {
+        RESPCommandSpec("hello", -1, "connection", "Selects RESP2 or RESP3 and returns the server's properties.") {
             hello($0, $1, $2, output: &$3)
         },
-        RESPCommandSpec("auth", -2, "connection", "There are no users yet.", traits: .secret) {
+        RESPCommandSpec("auth", -2, "connection", "Accepts the default user with any password. Other users are not supported.", traits: .secret) {
             auth($0, $1, output: &$3)
         },
-        RESPCommandSpec("client", -2, "connection", "About this connection.") {
+        RESPCommandSpec("client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP.") {
             ClientSubcommands.run($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec("select", 2, "connection", "Chooses a database, 0 to 15.") {
+        RESPCommandSpec("select", 2, "connection", "Selects the database, 0 to 15, for this connection.") {
             select($0, $1, output: &$3)
         },
         RESPCommandSpec(
-            "reset", 1, "connection", "As if the connection were new.",
+            "reset", 1, "connection", "Resets the connection to its initial state.",
             traits: [.immediate, .whileListening]
         ) { client, _, node, output in reset(client, node: &node, output: &output) },
         RESPCommandSpec(
@@ -40,11 +40,12 @@ enum ConnectionCommands {
     /// Commands that Redis does not have.
     static let extensionRows: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "consistency", -1, "grepvine", "ONE, QUORUM or ALL for this connection."
+            "consistency", -1, "grepvine", "Returns or sets the connection's consistency level: ONE, QUORUM or ALL."
         ) { consistency($0, $1, $2, output: &$3) }
     ]
 
-    /// As in Redis the default user needs no password, and takes any.
+    /// Implements AUTH. As in Redis without a configured password, the default user accepts any
+    /// password.
     private static func auth(
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
@@ -169,7 +170,8 @@ enum ConnectionCommands {
         client.respond(&output) { $0.appendOK() }
     }
 
-    /// CONSISTENCY, CONSISTENCY LEVEL, CONSISTENCY READ LEVEL, CONSISTENCY WRITE LEVEL.
+    /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
+    /// levels.
     private static func consistency(
         _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
         output: inout IOBuffer
@@ -190,7 +192,7 @@ enum ConnectionCommands {
             ["READ", "WRITE", "BOTH"].contains(target)
         else {
             return client.respond(&output) {
-                $0.appendError("ERR CONSISTENCY takes [READ|WRITE] ONE|QUORUM|ALL")
+                $0.appendError("ERR syntax error, expected CONSISTENCY [READ|WRITE] ONE|QUORUM|ALL")
             }
         }
         if target != "WRITE" { client.state.readLevel = level }

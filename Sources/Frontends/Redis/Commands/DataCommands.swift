@@ -24,7 +24,7 @@ enum DataCommands {
         ) { run($0, command, $1, node: &$2, output: &$3) }
     }
 
-    /// Reads every key that the command names.
+    /// Submits one read for each key argument of the command.
     static func read(
         _ client: ClientHandle, _ form: RESPForm, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
@@ -34,14 +34,16 @@ enum DataCommands {
             output: output)
     }
 
-    /// Commands that read elements, which may be stored in other records.
+    /// Read-only commands that access the elements of a collection, which may be stored in separate
+    /// chunks.
     private static let readingElements = Set(
         Operation.commands.filter {
             !$0.isWrite && ["hash", "list", "set", "sortedset", "stream"].contains($0.group)
         }.map(\.name) + ["dump"]
     ).subtracting(["hlen", "llen", "scard", "zcard", "xlen", "xpending"])
 
-    /// What only reads is done to the value that a read finds. What writes as well is one step.
+    /// Executes a single-key command. A write, or a read that may need chunks, runs as an atomic
+    /// command. Any other read fetches the value and evaluates the command locally.
     static func operate(
         _ client: ClientHandle, _ arguments: RESPArguments, isWrite: Bool, node: inout Node,
         output: borrowing IOBuffer
@@ -63,7 +65,7 @@ enum DataCommands {
         client.submit(asking, arguments, node: &node, output: output)
     }
 
-    /// What works on several keys.
+    /// Runs a multi-key or blocking command as a transaction.
     private static func run(
         _ client: ClientHandle, _ command: ProgramCommand, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
@@ -75,7 +77,7 @@ enum DataCommands {
         } catch {
             return client.respond(&output) { $0.appendError(error.text) }
         }
-        // Where there is nothing until the end, the reply is no array rather than no value.
+        // These commands reply with a null array instead of a null string when they find nothing.
         let mayFindNothing = command.waits != .never || command.keys.further != .none
         client.submit(
             Asking(
@@ -84,7 +86,8 @@ enum DataCommands {
             arguments, node: &node, output: output)
     }
 
-    /// How long a command waits for its answer; nil for not at all.
+    /// Parses the timeout of a blocking command. Returns nil if the command does not block; a
+    /// timeout of 0 blocks indefinitely.
     private static func patience(
         _ waits: ProgramCommand.Waiting, _ words: [[UInt8]]
     ) throws(RESPArgumentError) -> Duration? {

@@ -6,13 +6,13 @@ import GrepvineTransport
 /// Commands for keys of any type: existence, deletion and expiry.
 enum GenericCommands {
     static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("touch", -2, "generic", "How many keys exist.", keys: KeyPlaces((1, -1, 1)))
+        RESPCommandSpec("touch", -2, "generic", "Returns how many of the given keys exist.", keys: KeyPlaces((1, -1, 1)))
         {
             DataCommands.read($0, .existing, $1, node: &$2, output: $3)
         }
     ]
 
-    /// Handlers that avoid a Paxos round for commands that `Operation.commands` declares.
+    /// Handlers that avoid a Paxos round for commands that `AtomicCommand.commands` declares.
     static let shortcuts: [String: RESPCommandSpec.Action] = [
         "exists": { DataCommands.read($0, .existing, $1, node: &$2, output: $3) },
         "type": { DataCommands.read($0, .type, $1, node: &$2, output: $3) },
@@ -46,7 +46,8 @@ enum GenericCommands {
             output: output)
     }
 
-    /// At ONE an expiry goes the way of other writes. Otherwise it is one step with what it reads.
+    /// Implements EXPIRE and its variants. At consistency level ONE the expiry is an ordinary
+    /// write; at other levels it is an atomic command.
     private static func expire(
         _ client: ClientHandle, _ form: ExpiryForm, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer

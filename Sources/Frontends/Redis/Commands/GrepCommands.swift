@@ -2,12 +2,14 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// `GREP pattern [option …]`. The reply holds the hits, then a summary of their completeness.
+/// Implements `GREP pattern [option …]`. The reply holds the hits, then a summary that says whether
+/// they are complete.
 enum GrepCommands {
     static let rows: [RESPCommandSpec] = [
         RESPCommandSpec(
             "grep", -2, "grepvine",
-            "Lines of all documents that match a pattern, and how complete they are: "
+            "Returns the lines that match a pattern across all values in the cluster, and"
+                + " whether the result is complete. Options: "
                 + GrepOption.table.map { $0.name.uppercased() }.joined(separator: ", ") + "."
         ) { grep($0, $1, node: &$2, output: &$3) }
     ]
@@ -43,7 +45,8 @@ enum GrepCommands {
         append(grep.summary ?? GrepSummary(), of: grep, version, to: &output)
     }
 
-    /// Key, number and text of each line; with context also what kind of line it is.
+    /// Writes the key, line number and text of each line. If context lines were requested, a fourth
+    /// element is `match` or `context`.
     private static func appendLines(of grep: GrepCollection, to output: inout IOBuffer) {
         let hasContext = grep.query.before > 0 || grep.query.after > 0
         output.appendArrayHeader(grep.hits.reduce(0) { $0 + $1.lines.count })
@@ -93,7 +96,7 @@ enum GrepCommands {
 extension GrepAsk {
     private static let equals = UInt8(ascii: "=")
 
-    /// Parses `GREP pattern option …`; options are words in any case.
+    /// Parses `GREP pattern [option …]`. Option names are case-insensitive.
     init(command arguments: RESPArguments) throws(GrepOptionError) {
         try self.init(pattern: Array(arguments[1]))
         var index = 2
@@ -103,7 +106,7 @@ extension GrepAsk {
             index += 1
             guard index + option.words <= arguments.count else {
                 let values = option.words == 1 ? "a value" : "a key and a version"
-                throw GrepOptionError("\(name) takes \(values)")
+                throw GrepOptionError("\(name) requires \(values)")
             }
             let words = (index..<index + option.words).map { Array(arguments[$0]) }
             index += option.words

@@ -7,27 +7,27 @@ import GrepvineTransport
 /// Commands that count, list or delete the keys of the whole cluster.
 enum KeyspaceCommands {
     static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("dbsize", 1, "server", "How many live keys the cluster has.") {
+        RESPCommandSpec("dbsize", 1, "server", "Returns the number of keys in the selected database, across the cluster.") {
             countKeys($0, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec("keys", 2, "generic", "All keys that a pattern matches.") {
+        RESPCommandSpec("keys", 2, "generic", "Returns all key names that match a pattern.") {
             listKeys($0, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec("randomkey", 1, "generic", "Some key.") {
+        RESPCommandSpec("randomkey", 1, "generic", "Returns a random key name.") {
             chooseKey($0, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec("scan", -2, "generic", "Walks the keys: MATCH, COUNT and TYPE.") {
+        RESPCommandSpec("scan", -2, "generic", "Iterates over the key names of the cluster. Supports MATCH, COUNT and TYPE.") {
             scan($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
-            "flushall", -1, "server", "Deletes every key of the cluster.", write: true
+            "flushall", -1, "server", "Deletes all keys of all databases, on every node.", write: true
         ) { flush($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("flushdb", -1, "server", "The same as FLUSHALL.", write: true) {
+        RESPCommandSpec("flushdb", -1, "server", "Deletes all keys of the selected database, on every node.", write: true) {
             flush($0, onlyDatabase: true, $1, node: &$2, output: &$3)
         },
     ]
 
-    /// DBSIZE.
+    /// Implements DBSIZE.
     private static func countKeys(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
@@ -38,7 +38,7 @@ enum KeyspaceCommands {
             arguments, node: &node, output: output)
     }
 
-    /// KEYS.
+    /// Implements KEYS.
     private static func listKeys(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
@@ -49,7 +49,7 @@ enum KeyspaceCommands {
             output: output)
     }
 
-    /// RANDOMKEY.
+    /// Implements RANDOMKEY.
     private static func chooseKey(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
@@ -90,7 +90,8 @@ enum KeyspaceCommands {
             output: output)
     }
 
-    /// FLUSHALL and FLUSHDB. ASYNC and SYNC are the same: the mark is set at once.
+    /// Implements FLUSHALL and FLUSHDB. The ASYNC and SYNC options are accepted and make no
+    /// difference.
     private static func flush(
         _ client: ClientHandle, onlyDatabase: Bool = false, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer

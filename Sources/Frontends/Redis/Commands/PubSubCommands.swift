@@ -7,43 +7,44 @@ import GrepvineTransport
 enum PubSubCommands {
     static let rows: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "subscribe", -2, "pubsub", "Hears what is published to channels.",
+            "subscribe", -2, "pubsub", "Subscribes to channels.",
             traits: .whileListening
         ) { subscribe($0, to: .channel, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "psubscribe", -2, "pubsub", "Hears of all channels that match.", traits: .whileListening
+            "psubscribe", -2, "pubsub", "Subscribes to all channels that match the given patterns.", traits: .whileListening
         ) { subscribe($0, to: .pattern, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "unsubscribe", -1, "pubsub", "Hears of channels no more, or of none.",
+            "unsubscribe", -1, "pubsub", "Unsubscribes from the given channels, or from all channels.",
             traits: .whileListening
         ) { unsubscribe($0, from: .channel, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "punsubscribe", -1, "pubsub", "Hears of them no more.", traits: .whileListening
+            "punsubscribe", -1, "pubsub", "Unsubscribes from the given patterns, or from all patterns.", traits: .whileListening
         ) { unsubscribe($0, from: .pattern, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "ssubscribe", -2, "pubsub", "Hears what SPUBLISH tells to channels.",
+            "ssubscribe", -2, "pubsub", "Subscribes to shard channels.",
             traits: .whileListening
         ) { subscribe($0, to: .shard, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "sunsubscribe", -1, "pubsub", "Hears of such channels no more, or of none.",
+            "sunsubscribe", -1, "pubsub", "Unsubscribes from the given shard channels, or from all of them.",
             traits: .whileListening
         ) { unsubscribe($0, from: .shard, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "spublish", 3, "pubsub",
-            "Tells all clients that listen with SSUBSCRIBE, at whichever node."
+            "Publishes a message to the subscribers of a shard channel on every node."
         ) { publish($0, toShard: true, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "publish", 3, "pubsub", "Tells all clients that listen, at whichever node."
+            "publish", 3, "pubsub", "Publishes a message to the subscribers of a channel on every node."
         ) { publish($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
-            "CHANNELS, NUMSUB and NUMPAT of all nodes, SHARDCHANNELS and SHARDNUMSUB."
+            "Inspects Pub/Sub across the cluster: CHANNELS, NUMSUB, NUMPAT,"
+                + " SHARDCHANNELS, SHARDNUMSUB."
         ) {
             pubsub($0, $1, node: &$2, output: &$3)
         },
     ]
 
-    /// SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
+    /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
     private static func subscribe(
         _ client: ClientHandle, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
@@ -59,7 +60,7 @@ enum PubSubCommands {
         }
     }
 
-    /// UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
+    /// Implements UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
     private static func unsubscribe(
         _ client: ClientHandle, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
@@ -76,14 +77,15 @@ enum PubSubCommands {
         client.state.isListening = node.publishing.subscriptions.count(of: client.id) > 0
     }
 
-    /// PUBLISH and SPUBLISH.
+    /// Implements PUBLISH and SPUBLISH.
     private static func publish(
         _ client: ClientHandle, toShard: Bool = false, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer
     ) {
         guard arguments[1].count <= Workspace.longestChannel else {
             return client.respond(&output) {
-                $0.appendError("ERR a channel has at most \(Workspace.longestChannel) bytes")
+                $0.appendError("ERR channel name is \(arguments[1].count) bytes, the limit is"
+                    + " \(Workspace.longestChannel)")
             }
         }
         let number = client.reserveReply(.operation)
@@ -106,7 +108,7 @@ enum PubSubCommands {
         }
     }
 
-    /// PUBSUB CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS and SHARDNUMSUB, of the clients of all nodes.
+    /// Implements the PUBSUB subcommands, which report on the subscribers of all nodes.
     private static func pubsub(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {

@@ -3,26 +3,27 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// One command of the Redis face, declared once: dispatch, arity checks, COMMAND and its
-/// documentation follow from it.
+/// An entry of the Redis command table. Dispatch, arity checks, COMMAND INFO and COMMAND DOCS all
+/// use it.
 struct RESPCommandSpec: Sendable {
-    /// Does the command: the client that sent it, its words, the node, and where replies go.
+    /// Executes a command, given the client, the arguments, the node and the output buffer.
     typealias Action =
         @Sendable (ClientHandle, RESPArguments, inout Node, inout IOBuffer) -> Void
 
+    /// Flags that change how a command is dispatched.
     struct Traits: OptionSet {
         let rawValue: UInt8
 
-        /// Done at once also behind MULTI, where others wait for EXEC.
+        /// The command runs immediately after MULTI instead of being queued for EXEC.
         static let immediate = Traits(rawValue: 1)
-        /// A client that has subscribed may still say it, whatever its protocol.
+        /// The command is allowed for a RESP2 client in subscribed mode.
         static let whileListening = Traits(rawValue: 2)
-        /// MONITOR does not show it.
+        /// The command is hidden from MONITOR.
         static let secret = Traits(rawValue: 4)
     }
 
     let name: String
-    /// Arguments with the name: exactly so many, or at least −n when negative.
+    /// Number of arguments, including the command name. As in Redis, -N means at least N.
     let arity: Int
     let isWrite: Bool
     let keys: KeyPlaces
@@ -48,7 +49,7 @@ struct RESPCommandSpec: Sendable {
         self.action = action
     }
 
-    // MARK: - Finding one
+    // MARK: - Lookup
 
     /// All commands, in the order in which COMMAND lists them.
     static let table: [RESPCommandSpec] = {
@@ -69,16 +70,16 @@ struct RESPCommandSpec: Sendable {
     private static let byName = Dictionary(
         uniqueKeysWithValues: table.map { ($0.name, $0) })
 
-    /// The place of a command that is there.
+    /// Returns the table index of a command. The command must exist.
     static func number(of name: String) -> Int { byName[name]?.number ?? 0 }
 
-    /// The command of this name in any case.
+    /// Looks up a command by its case-insensitive name.
     static func named(_ name: UnsafeRawBufferPointer) -> RESPCommandSpec? {
         guard name.count <= 24 else { return nil }
         return byName[String(decoding: name, as: UTF8.self).lowercased()]
     }
 
-    // MARK: - What it says of itself
+    // MARK: - Metadata
 
     func accepts(arguments count: Int) -> Bool { arity >= 0 ? count == arity : count >= -arity }
 
@@ -88,14 +89,15 @@ struct RESPCommandSpec: Sendable {
         group == "scripting" ? [] : keys.allWithPatterns(in: arguments)
     }
 
-    /// In Redis's words. Clients of a cluster ask for the keys of what has `movablekeys`.
+    /// The flags that COMMAND INFO reports. Cluster clients call COMMAND GETKEYS for commands with
+    /// `movablekeys`.
     var flags: [String] {
         var flags = group == "pubsub" ? ["pubsub"] : [isWrite ? "write" : "readonly"]
         if keys.further != .none { flags.append("movablekeys") }
         return flags
     }
 
-    /// As Redis sorts commands for its access lists.
+    /// The command's ACL categories, without the leading `@`.
     var categories: [String] {
         let kind = isWrite ? "write" : "read"
         switch group {

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Why arguments were not understood.
+/// An invalid command argument. `text` is the complete error reply.
 struct RESPArgumentError: Error {
     let text: String
 
@@ -14,14 +14,15 @@ struct RESPArgumentError: Error {
     }
 }
 
-/// How a command says when a key expires.
+/// The unit and origin of an expiry argument.
 enum ExpiryForm {
-    /// From now on.
+    /// A TTL, relative to now.
     case seconds, milliseconds
-    /// Since 1970.
+    /// An absolute Unix time.
     case timeInSeconds, timeInMilliseconds
 
-    /// Nil for what is no integer or lies outside of time.
+    /// Converts an argument to an absolute expiry time. Returns nil if it is not an integer or the
+    /// time overflows.
     func time(_ argument: UnsafeRawBufferPointer, now: WallTime) -> WallTime? {
         guard let number = Int64(String(decoding: argument, as: UTF8.self)) else { return nil }
         return time(number, now: now)
@@ -36,9 +37,9 @@ enum ExpiryForm {
     }
 }
 
-/// The options of SET that need nothing of what is there.
+/// The options of an unconditional SET, which does not depend on the current value.
 struct SetOptions {
-    /// Which argument is the value.
+    /// Index of the argument that holds the value.
     var value = 2
     var expiration = Expiration.never
 
@@ -67,7 +68,8 @@ struct SetOptions {
         "EX": .seconds, "PX": .milliseconds, "EXAT": .timeInSeconds, "PXAT": .timeInMilliseconds,
     ]
 
-    /// Some option asks for what is there.
+    /// Returns true if an option depends on the key's current state, so that SET must run as an
+    /// atomic command.
     static func needOperation(_ arguments: RESPArguments) -> Bool {
         guard arguments.count > 3 else { return false }
         return (3..<arguments.count).contains { index in

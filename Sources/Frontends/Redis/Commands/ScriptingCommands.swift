@@ -3,34 +3,35 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// EVAL and its variants, SCRIPT and FUNCTION (docs/decisions/0034).
+/// EVAL and its variants, SCRIPT and FUNCTION (decision 0034).
 enum ScriptingCommands {
     static let rows: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "eval", -3, "scripting", "Runs a Lua script in one step.", write: true,
+            "eval", -3, "scripting", "Runs a Lua script atomically.", write: true,
             keys: KeyPlaces(further: .counted(2))
         ) { evaluate($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "evalsha", -3, "scripting", "Runs a script that the node knows, by its SHA-1.",
+            "evalsha", -3, "scripting", "Runs a script cached on this node, given its SHA1 digest.",
             write: true, keys: KeyPlaces(further: .counted(2))
         ) { evaluate($0, byHash: true, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "eval_ro", -3, "scripting", "EVAL for a script that changes nothing.",
+            "eval_ro", -3, "scripting", "Runs a read-only Lua script.",
             keys: KeyPlaces(further: .counted(2))
         ) { evaluate($0, readOnly: true, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "evalsha_ro", -3, "scripting", "EVALSHA for a script that changes nothing.",
+            "evalsha_ro", -3, "scripting", "Runs a read-only script cached on this node, given its SHA1 digest.",
             keys: KeyPlaces(further: .counted(2))
         ) { evaluate($0, byHash: true, readOnly: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("script", -2, "scripting", "LOAD, EXISTS, FLUSH.") {
+        RESPCommandSpec("script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH.") {
             script($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
-            "function", -2, "scripting", "LIST and FLUSH: there are none; use EVAL."
+            "function", -2, "scripting", "Accepts LIST and FLUSH only. Functions are not supported; use EVAL."
         ) { function($0, $1, output: &$3) },
     ]
 
-    /// `EVAL TEXT 1 KEY ARGUMENT…`, or the text's hash in its place.
+    /// Implements `EVAL script numkeys [key …] [argument …]`. With `byHash`, the first argument is
+    /// the script's SHA1 digest.
     private static func evaluate(
         _ client: ClientHandle, byHash: Bool = false, readOnly: Bool = false,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
@@ -75,13 +76,14 @@ enum ScriptingCommands {
             let operation = Operation([Array("eval".utf8), text] + words.dropFirst())
             question = .operation(operation, key: 3, widening: program)
         }
-        // Which keys it touches is known only once it runs: nothing goes on beside it.
+        // The keys that a script accesses are known only once it runs, so no other command of this
+        // client may overlap with it.
         client.submit(
             Asking(question, .operation, parts: 1, standsAlone: true), arguments, node: &node,
             output: output)
     }
 
-    /// `#!lua flags=no-writes` in the first line.
+    /// Returns true if the script's shebang line has the `no-writes` flag.
     private static func forbidsWrites(_ text: [UInt8]) -> Bool {
         guard text.starts(with: "#!".utf8) else { return false }
         let line = text.prefix { $0 != UInt8(ascii: "\n") }
@@ -99,7 +101,7 @@ enum ScriptingCommands {
             case "FLUSH": $0.appendOK()
             default:
                 $0.appendError(
-                    "ERR FUNCTION \(word) is not there: scripts are sent with EVAL or SCRIPT LOAD")
+                    "ERR FUNCTION \(word) is not supported; use EVAL or SCRIPT LOAD")
             }
         }
     }

@@ -5,40 +5,41 @@ import GrepvineTransport
 /// Commands for operators: information about the node, monitoring, configuration and ACL.
 enum ServerCommands {
     static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("command", -1, "server", "About the commands.") {
+        RESPCommandSpec("command", -1, "server", "Returns details about the supported commands. See COMMAND HELP.") {
             CommandSubcommands.run($0, $1, output: &$3)
         },
-        RESPCommandSpec("info", -1, "server", "About the node.") {
+        RESPCommandSpec("info", -1, "server", "Returns information and statistics about this node.") {
             info($0, $1, $2, output: &$3)
         },
         RESPCommandSpec(
-            "config", -2, "server", "GET: settings under Redis's names. SET: the few that change."
+            "config", -2, "server", "Reads configuration parameters and sets the few that can change at run time."
         ) { ConfigSubcommands.run($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("slowlog", -2, "server", "Commands whose clients waited for long.") {
+        RESPCommandSpec("slowlog", -2, "server", "Reads or resets this node's log of slow commands.") {
             slowlog($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec("latency", -2, "server", "How long clients waited for other owners.") {
+        RESPCommandSpec("latency", -2, "server", "Reports how long commands waited for replicas. See LATENCY HELP.") {
             latency($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
-            "monitor", 1, "server", "Every command of this node's clients, as it comes."
+            "monitor", 1, "server", "Streams every command that this node receives from Redis clients."
         ) { client, _, node, output in
             client.log.monitor(client.id, isOn: true)
             client.respond(&output) { $0.appendOK() }
         },
-        RESPCommandSpec("acl", -2, "server", "There is one user, who may do everything.") {
+        RESPCommandSpec("acl", -2, "server", "Lists users and command categories. The only user, default, has all permissions.") {
             access($0, $1, output: &$3)
         },
-        RESPCommandSpec("module", -2, "server", "LIST: there are none.") {
+        RESPCommandSpec("module", -2, "server", "Returns an empty list for LIST. Modules are not supported.") {
             module($0, $1, output: &$3)
         },
         RESPCommandSpec(
-            "wait", 3, "generic", "How many other owners have what was written before, at least."
+            "wait", 3, "generic", "Returns the number of additional replicas that the write consistency"
+                + " level guarantees."
         ) { client, _, node, output in wait(client, node, output: &output) },
-        RESPCommandSpec("time", 1, "server", "The node's wall clock.") {
+        RESPCommandSpec("time", 1, "server", "Returns the current time of this node.") {
             client, _, node, output in time(client, node, output: &output)
         },
-        RESPCommandSpec("role", 1, "server", "master: every node is equal.") {
+        RESPCommandSpec("role", 1, "server", "Returns the replication role, which is master on every node.") {
             client, _, _, output in
             client.respond(&output) {
                 $0.appendArrayHeader(3)
@@ -68,7 +69,8 @@ enum ServerCommands {
         }
     }
 
-    /// WAIT. An answered write has been taken by as many owners as its level asks for.
+    /// Implements WAIT without blocking: an acknowledged write is already on as many replicas as
+    /// its consistency level requires.
     private static func wait(_ client: ClientHandle, _ node: borrowing Node, output: inout IOBuffer)
     {
         let owners = node.context.topology?.owners(of: Partition(number: 0)).count ?? 1
@@ -112,7 +114,7 @@ enum ServerCommands {
                     output.appendInteger(command.microseconds)
                     let words = command.command.text
                     output.appendArrayHeader(words.count)
-                    for word in words { output.appendBulk(word) }
+                    for argument in words { output.appendBulk(argument) }
                     output.appendBulk(command.address)
                     output.appendBulk(command.name)
                 }
@@ -121,8 +123,9 @@ enum ServerCommands {
             client.respondWithHelp(
                 "SLOWLOG",
                 [
-                    ("GET [<count>]", "Commands whose clients waited for long, latest first."),
-                    ("LEN", "How many are known."), ("RESET", "Forgets them."),
+                    ("GET [<count>]", "Return the newest <count> entries of the slow log (default 10,"
+                        + " -1 for all)."),
+                    ("LEN", "Return the number of entries in the slow log."), ("RESET", "Clear the slow log."),
                 ], &output)
         default: client.rejectSubcommand("SLOWLOG", word, &output)
         }
@@ -166,11 +169,11 @@ enum ServerCommands {
                 [
                     (
                         "HISTOGRAM [<command> ...]",
-                        "How long clients waited for others, in microseconds."
+                        "Return a cumulative latency histogram for each command, in microseconds."
                     ),
-                    ("HISTORY command", "Waits above latency-monitor-threshold."),
-                    ("LATEST", "The latest and the longest of them."),
-                    ("RESET [command]", "Forgets them."),
+                    ("HISTORY command", "Return the latency spikes that reached latency-monitor-threshold."),
+                    ("LATEST", "Return the latest and the highest latency spike."),
+                    ("RESET [command]", "Clear the recorded latency spikes."),
                 ], &output)
         default: client.rejectSubcommand("LATENCY", word, &output)
         }
@@ -204,7 +207,8 @@ enum ServerCommands {
         }
     }
 
-    /// There are no users: whoever reaches the port may do everything.
+    /// Implements ACL. There is no access control: every client is the default user and has all
+    /// permissions.
     private static func access(
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
@@ -243,15 +247,15 @@ enum ServerCommands {
             client.respondWithHelp(
                 "ACL",
                 [
-                    ("CAT [<category>]", "Categories of commands, or the commands of one."),
-                    ("LIST", "The rules of all users."), ("USERS", "There is one: default."),
-                    ("WHOAMI", "default"),
+                    ("CAT [<category>]", "List the command categories, or the commands in <category>."),
+                    ("LIST", "List the users and their rules."), ("USERS", "List the user names. The only user is default."),
+                    ("WHOAMI", "Return the user of the current connection, which is always default."),
                 ], &output)
         default:
             client.respond(&output) {
                 $0.appendError(
-                    "ERR ACL \(word) is not there: every client is the user 'default', who may do"
-                        + " everything")
+                    "ERR ACL \(word) is not supported; every client is the 'default' user"
+                        + " with all permissions")
             }
         }
     }

@@ -6,16 +6,17 @@ import GrepvineTransport
 /// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.
 enum StringCommands {
     static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("mget", -2, "string", "The values of keys.", keys: KeyPlaces((1, -1, 1))) {
+        RESPCommandSpec("mget", -2, "string", "Returns the string values of the given keys.", keys: KeyPlaces((1, -1, 1))) {
             DataCommands.read($0, .values, $1, node: &$2, output: $3)
         },
         RESPCommandSpec(
-            "mset", -3, "string", "Sets keys, each on its own.", write: true,
+            "mset", -3, "string", "Sets the string values of several keys. Each key is written separately,"
+                + " not atomically.", write: true,
             keys: KeyPlaces((1, -1, 2))
         ) { setPairs($0, $1, node: &$2, output: &$3) },
     ]
 
-    /// Handlers that avoid a Paxos round for commands that `Operation.commands` declares.
+    /// Handlers that avoid a Paxos round for commands that `AtomicCommand.commands` declares.
     static let shortcuts: [String: RESPCommandSpec.Action] = [
         "get": { DataCommands.read($0, .get, $1, node: &$2, output: $3) },
         "strlen": { DataCommands.read($0, .length, $1, node: &$2, output: $3) },
@@ -40,7 +41,7 @@ enum StringCommands {
         }
     }
 
-    /// SETEX and PSETEX.
+    /// Implements SETEX and PSETEX.
     private static func set(
         _ client: ClientHandle, expiring form: ExpiryForm, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
@@ -59,7 +60,7 @@ enum StringCommands {
         client.submit(Asking(.set(options), .ok, parts: 1), arguments, node: &node, output: output)
     }
 
-    /// MSET.
+    /// Implements MSET.
     private static func setPairs(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
@@ -75,7 +76,8 @@ enum StringCommands {
             Asking(.pair, .ok, parts: arguments.count / 2), arguments, node: &node, output: output)
     }
 
-    /// What is wrong with some key or value is said before any other is written.
+    /// Returns the error for the first invalid key or value, so that MSET can fail before it writes
+    /// anything.
     private static func refusal(ofPairs arguments: RESPArguments, _ node: borrowing Node) -> String?
     {
         for place in stride(from: 1, to: arguments.count, by: 2) {

@@ -7,29 +7,30 @@ import GrepvineTransport
 enum TransactionCommands {
     static let rows: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "multi", 1, "transactions", "Keeps the commands that follow for EXEC.",
+            "multi", 1, "transactions", "Starts a transaction: the following commands are queued until EXEC.",
             traits: .immediate
         ) { client, _, _, output in multi(client, output: &output) },
         RESPCommandSpec(
             "exec", 1, "transactions",
-            "Does them in their order: in one step when all are about one key.", traits: .immediate
+            "Runs the queued commands, atomically if their keys share a slot or WATCH was used.", traits: .immediate
         ) { exec($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("discard", 1, "transactions", "Forgets them.", traits: .immediate) {
+        RESPCommandSpec("discard", 1, "transactions", "Discards the queued commands and ends the transaction.", traits: .immediate) {
             client, _, _, output in discard(client, output: &output)
         },
         RESPCommandSpec(
             "watch", -2, "transactions",
-            "Lets EXEC do nothing when the key has changed, for transactions on that key alone.",
+            "Watches keys, so that the next EXEC is aborted if any of them changes.",
             keys: KeyPlaces((1, -1, 1)), traits: .immediate
         ) { watch($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("unwatch", 1, "transactions", "Forgets what was watched.") {
+        RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.") {
             client, _, _, output in
             client.state.watched = nil
             client.respond(&output) { $0.appendOK() }
         },
     ]
 
-    /// A command while a transaction is open: it is checked and kept.
+    /// Validates a command received after MULTI and queues it. A rejected command makes the next
+    /// EXEC fail.
     static func enqueue(
         _ client: ClientHandle, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
         unknown: @autoclosure () -> String, node: borrowing Node, output: inout IOBuffer
@@ -50,8 +51,7 @@ enum TransactionCommands {
         guard (client.state.transaction?.bytes ?? 0) + size <= RedisConnection.longestInput else {
             return refuseQueued(
                 client,
-                "ERR the transaction is longer than the limit of"
-                    + " \(RedisConnection.longestInput) bytes",
+                "ERR transaction exceeds the limit of \(RedisConnection.longestInput) bytes",
                 &output)
         }
         client.state.transaction?.commands.append(words)
@@ -107,8 +107,8 @@ enum TransactionCommands {
             node: &node, output: output)
     }
 
-    /// Commands about one key, or keys of one slot, are one step. So are all that rest on WATCH.
-    /// Others are done in their order, and others may see what is between them.
+    /// Runs the queued commands. They are atomic if they use one key or one slot, or if the client
+    /// used WATCH. Otherwise they run one by one, and other clients can see intermediate states.
     private static func execute(
         _ client: ClientHandle, _ transaction: Transaction, _ watched: Watch?,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
@@ -118,7 +118,7 @@ enum TransactionCommands {
                 $0.appendError("EXECABORT Transaction discarded because of previous errors.")
             }
         }
-        // Whoever does not wait for the answer to WATCH has watched nothing.
+        // Abort unless WATCH obtained a version for every key.
         guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
             return client.respond(&output) { $0.appendNullArray(client.state.version) }
         }
@@ -138,7 +138,7 @@ enum TransactionCommands {
             var program = Program(.commands(commands))
             program.database = client.state.database
             for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
-                // Watched twice, and written in between.
+                // The key was watched twice and changed in between.
                 guard program.watched[key] ?? version == version else {
                     return client.respond(&output) { $0.appendNullArray(client.state.version) }
                 }
@@ -157,10 +157,11 @@ enum TransactionCommands {
             prefixed: client.state.database > 0 ? keyed(transaction) : nil)
     }
 
-    /// Longer transactions are loads of data, which would take long if each command waited.
+    /// A non-atomic transaction with more commands is treated as a bulk load and pipelined, because
+    /// waiting for each reply would be slow.
     private static let mostInOrder = 32
 
-    /// EVALSHA with the text that the hash stands for, where it is known.
+    /// Rewrites EVALSHA as EVAL if the script is cached. Returns other commands unchanged.
     private static func withText(_ command: [[UInt8]], _ scripts: ScriptCache) -> [[UInt8]] {
         guard command.count > 2,
             String(decoding: command[0], as: UTF8.self).lowercased() == "evalsha",
@@ -169,7 +170,8 @@ enum TransactionCommands {
         return [Array("eval".utf8), text] + command[2...]
     }
 
-    /// Nothing waits in a transaction: a command that would gets the shortest time there is.
+    /// Gives a blocking command a timeout of 1 ms, because commands must not block inside a
+    /// transaction.
     private static func withoutWaiting(_ command: [[UInt8]]) -> [[UInt8]] {
         let name = String(decoding: command[0], as: UTF8.self).lowercased()
         guard let known = Workspace.commands.first(where: { $0.name == name }) else {
@@ -192,7 +194,8 @@ enum TransactionCommands {
         return command
     }
 
-    /// How many of the commands have keys, and so a prefix before them.
+    /// Returns the number of queued commands that have keys, and therefore carry the database
+    /// prefix.
     private static func keyed(_ transaction: Transaction) -> Int {
         transaction.commands.count { command in
             let spec = command[0].withUnsafeBytes { RESPCommandSpec.named($0) }
@@ -200,8 +203,8 @@ enum TransactionCommands {
         }
     }
 
-    /// Whether all keys lie in one slot, as those of Redis Cluster must, and a program may have all
-    /// of the commands.
+    /// Returns true if all keys hash to one slot, as Redis Cluster requires, and every command can
+    /// run in an atomic transaction.
     private static func hasOneSlot(_ transaction: Transaction) -> Bool {
         var slot: Slot?
         for command in transaction.commands {
@@ -218,7 +221,8 @@ enum TransactionCommands {
         return slot != nil
     }
 
-    /// The operations of a transaction whose commands are all such on one key.
+    /// Returns the key and the atomic commands if all queued commands operate on the same single
+    /// key, otherwise nil.
     private static func step(of transaction: Transaction) -> (Key, [Operation])? {
         var key: [UInt8]?
         var operations: [Operation] = []

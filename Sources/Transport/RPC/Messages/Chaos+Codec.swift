@@ -1,6 +1,7 @@
 package import GrepvineDistCore
 
-/// A request is nil to be shown, an array of one to heal, an array of four to set.
+/// Encodes fault injection messages. A request is nil for `show`, a one-element array for `heal`
+/// and a four-element array for `set`.
 extension MsgpackWriter {
     package mutating func write(_ request: ChaosRequest) {
         switch request {
@@ -62,7 +63,7 @@ extension MsgpackReader {
             let peer = try readOptionalString()
             let directions = try readDirections()
             return .set(faults, peer: peer, directions, lasting: try readTime())
-        default: throw .invalid("what to do about faults")
+        default: throw .invalid("a fault injection request")
         }
     }
 
@@ -103,20 +104,20 @@ extension MsgpackReader {
     private mutating func readChance() throws(MsgpackError) -> Chance {
         guard let millionths = UInt32(exactly: try readUInt()),
             let chance = Chance(millionths: millionths)
-        else { throw .invalid("a chance") }
+        else { throw .invalid("a probability between 0 and 1") }
         return chance
     }
 
     private mutating func readDelay() throws(MsgpackError) -> Duration {
         let delay = Duration.nanoseconds(try readInt())
-        guard (.zero...Faults.longestDelay).contains(delay) else { throw .invalid("a delay") }
+        guard (.zero...Faults.longestDelay).contains(delay) else { throw .invalid("a delay within the allowed range") }
         return delay
     }
 
     private mutating func readDirections() throws(MsgpackError) -> ChaosDirections {
         let directions = ChaosDirections(rawValue: try readUInt8())
         guard !directions.isEmpty, ChaosDirections.both.isSuperset(of: directions) else {
-            throw .invalid("a direction")
+            throw .invalid("a traffic direction")
         }
         return directions
     }
@@ -124,7 +125,7 @@ extension MsgpackReader {
     private mutating func readTime() throws(MsgpackError) -> Duration? {
         if try readNilIfPresent() { return nil }
         let time = Duration.milliseconds(try readInt())
-        guard (.zero...ChaosRequest.longestTime).contains(time) else { throw .invalid("a time") }
+        guard (.zero...ChaosRequest.longestTime).contains(time) else { throw .invalid("a duration within the allowed range") }
         return time
     }
 

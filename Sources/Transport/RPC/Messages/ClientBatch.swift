@@ -1,24 +1,27 @@
 package import GrepvineDistCore
 
-/// Questions of one kind that a client has for one owner, gathered into one frame
-/// (docs/decisions/0053). The frames are those that nodes send one another.
+/// Batches a client's requests of one kind to one replica into a single frame (decision 0053). The
+/// frame formats are the same as between nodes.
 package struct ClientBatch: ~Copyable {
-    /// A node refuses a client's frame with more questions.
+    /// The maximum number of requests per batch. A node rejects a client's frame that has more.
     package static let mostItems = 64
-    /// A longer key or record, in bytes, goes in a frame of its own.
+    /// The maximum size of a batched key or record, in bytes. A larger one is sent in its own
+    /// frame.
     package static let longestItem = 4 << 10
-    /// No frame that answers many questions is longer, in bytes.
+    /// The maximum size of a batch reply frame, in bytes.
     package static let longestReply = 512 << 10
 
     private let kind: FrameKind
     private var body = IOBuffer()
     private var count = 0
 
-    /// - Parameter kind: `writes`, `reads` or `gets`.
+    /// Creates an empty batch.
+    ///
+    /// - Parameter kind: `writeBatch`, `versionBatch` or `readBatch`.
     package init(_ kind: FrameKind) { self.kind = kind }
 
-    /// Adds a record in its stored form to `writes`, or a key to the others. True when the batch is
-    /// full now.
+    /// Adds a request: a record in its storage format for `writeBatch`, otherwise a key. Returns
+    /// true if the batch is now full.
     package mutating func add(_ id: UInt64, _ bytes: [UInt8]) -> Bool {
         withUnsafeBytes(of: id.littleEndian) { body.append($0) }
         if kind != .writes {
@@ -29,7 +32,8 @@ package struct ClientBatch: ~Copyable {
         return count == Self.mostItems
     }
 
-    /// Appends the frame, unless the batch is empty, and begins anew.
+    /// Appends the batch to `output` as one frame and empties it. Does nothing if the batch is
+    /// empty.
     package mutating func move(to output: inout IOBuffer, epoch: UInt64, clock: HybridClock) {
         guard count > 0 else { return }
         let header = FrameHeader(
@@ -44,8 +48,8 @@ package struct ClientBatch: ~Copyable {
     }
 }
 
-/// Reads the items of a frame that carries many, each behind its id. A function returns nil at the
-/// end and at bytes that are no item; `isAtEnd` tells the two apart.
+/// Reads the items of a batch frame, each of which starts with a request ID. The `next…` methods
+/// return nil both at the end and on malformed input; `isAtEnd` distinguishes the two.
 package struct BatchReader {
     private var rest: UnsafeRawBufferPointer
 
@@ -53,15 +57,16 @@ package struct BatchReader {
 
     package var isAtEnd: Bool { rest.isEmpty }
 
-    /// The next item of `written`.
+    /// Returns the next request ID of a `writeBatchReply` frame.
     package mutating func nextID() -> UInt64? { take(8)?.word(at: 0) }
 
-    /// The next item of `versions`.
+    /// Returns the next item of a `versionBatchReply` frame.
     package mutating func nextVersion() -> (id: UInt64, version: Version)? {
         take(24).map { ($0.word(at: 0), $0.version(at: 8)) }
     }
 
-    /// The next item of `reads` or `gets`. The key lies in the frame.
+    /// Returns the next item of a `versionBatch` or `readBatch` frame. The key points into the
+    /// frame.
     package mutating func nextKey() -> (id: UInt64, key: UnsafeRawBufferPointer)? {
         guard rest.count > 10 else { return nil }
         let length = UInt16(littleEndian: rest.loadUnaligned(fromByteOffset: 8, as: UInt16.self))
@@ -69,7 +74,7 @@ package struct BatchReader {
         return (item.word(at: 0), UnsafeRawBufferPointer(rebasing: item[10...]))
     }
 
-    /// The next item of `writes` or `values`, as a copy.
+    /// Returns a copy of the next record of a `writeBatch` or `readBatchReply` frame.
     package mutating func nextRecord() -> (id: UInt64, record: Record)? {
         guard rest.count > 8 + RecordLayout.header else { return nil }
         let bytes = UnsafeRawBufferPointer(rebasing: rest[8...])

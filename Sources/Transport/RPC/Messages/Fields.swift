@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// The parts that messages are made of. Every message is one msgpack array of a fixed length;
-/// optional parts are nil, pairs are arrays of two.
+/// Encodes the field types shared by RPC messages. Every message is a fixed-length msgpack array.
+/// An absent optional field is nil, and a pair is a two-element array.
 extension MsgpackWriter {
     package mutating func write(_ id: NodeID) { writePair(id.high, id.low) }
 
@@ -28,7 +28,8 @@ extension MsgpackWriter {
         }
     }
 
-    /// Never is nil, keep is true, a time is its milliseconds, a lifetime is an array of its own.
+    /// Writes an expiration: nil for `never`, true for `keep`, Unix milliseconds for `at`, and a
+    /// one-element array of milliseconds for `after`.
     package mutating func write(_ expiration: Expiration) {
         switch expiration {
         case .never: writeNil()
@@ -50,9 +51,9 @@ extension MsgpackWriter {
         write(UInt64(address.port))
     }
 
-    /// What is above the largest count is as good as the largest count.
+    /// Writes a non-negative count, clamped to `MsgpackReader.maxCount`.
     package mutating func write(count: Int) {
-        precondition(count >= 0, "a count of \(count)")
+        precondition(count >= 0, "negative count \(count)")
         write(min(count, MsgpackReader.largestCount))
     }
 
@@ -77,15 +78,16 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    /// Enters an array of exactly `count` elements.
+    /// Reads an array header and throws unless the array has exactly `count` elements.
     package mutating func enterArray(_ count: Int) throws(MsgpackError) {
-        guard try readArrayCount() == count else { throw .invalid("an array of \(count)") }
+        guard try readArrayCount() == count else { throw .invalid("an array of \(count) elements") }
     }
 
-    /// Enters an array when one comes next; it must have one element.
+    /// Reads an array header if the next value is an array, and returns whether it was. Throws
+    /// unless that array has exactly one element.
     package mutating func enterSingleIfPresent() throws(MsgpackError) -> Bool {
         guard let count = try? readArrayCount() else { return false }
-        guard count == 1 else { throw .invalid("an array of 1") }
+        guard count == 1 else { throw .invalid("an array of 1 element") }
         return true
     }
 
@@ -154,10 +156,11 @@ extension MsgpackReader {
         return number
     }
 
-    /// So large that nobody counts that far, so small that no sum of counts overflows.
+    /// The upper bound of a count in a message: larger than any real count, yet small enough that
+    /// sums of counts do not overflow.
     package static var largestCount: Int { 1 << 48 }
 
-    /// A size or a position, from 0 to `largestCount`.
+    /// Reads a size or offset in the range `0...maxCount`.
     package mutating func readCount() throws(MsgpackError) -> Int {
         guard let number = Int(exactly: try readUInt()), number <= Self.largestCount else {
             throw .invalid("a count of at most \(Self.largestCount)")
@@ -179,7 +182,8 @@ extension MsgpackReader {
         return Failure(code, message, isDefinite: isDefinite, version: version, epoch: epoch)
     }
 
-    /// As many parts as the array here holds. The scan before has seen every one of them.
+    /// Reads an array, decoding each element with `read`. The declared count is safe to trust,
+    /// because `MsgpackValidator` has checked that all elements are present.
     mutating func readList<Part>(
         _ read: (inout MsgpackReader) throws(MsgpackError) -> Part
     ) throws(MsgpackError) -> [Part] {
@@ -194,7 +198,7 @@ extension MsgpackReader {
     }
 }
 
-/// One whole message: nothing before it, nothing after it.
+/// Decodes one message from `bytes` with `read`, and throws if any input remains.
 func decodeWhole<Message>(
     _ bytes: UnsafeRawBufferPointer,
     _ read: (inout MsgpackReader) throws(MsgpackError) -> Message

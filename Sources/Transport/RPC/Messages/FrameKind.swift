@@ -1,34 +1,39 @@
-/// What the body of a frame is. The kinds from 32 to 95 belong to the node, except for those of
-/// the data path, which clients speak too; every raw kind passes through the framing unchanged.
+/// The message type of an RPC frame. Kinds 32 to 95 are for traffic between nodes, although clients
+/// also use the replica read and write kinds. The framing layer passes any raw value through
+/// unchanged.
 package struct FrameKind: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The first frame of whoever connects: a `Hello`.
+    /// The first frame from the connecting side; the body is a `HandshakeHello`.
     package static let hello = FrameKind(rawValue: 1)
-    /// The answer that opens the connection: a `Welcome`.
+    /// The reply that accepts a handshake; the body is a `HandshakeWelcome`.
     package static let welcome = FrameKind(rawValue: 2)
-    /// The answer that ends it: a `Refused`.
+    /// The reply that rejects a handshake and ends the connection; the body is a
+    /// `HandshakeRejection`.
     package static let refused = FrameKind(rawValue: 3)
     package static let request = FrameKind(rawValue: 10)
     package static let response = FrameKind(rawValue: 11)
-    /// A client that coordinates tells an owner that another one missed a write: `MissedMessage`.
+    /// A coordinating client's report to one replica that another replica missed a write; the body
+    /// is a `MissedWriteMessage`.
     package static let missed = FrameKind(rawValue: 12)
 
-    /// A record for one owner's store, and what that owner made of it.
+    /// A request to store a record on one replica. `writeReply` carries the result.
     package static let write = FrameKind(rawValue: 32)
     package static let writeReply = FrameKind(rawValue: 33)
-    /// What one owner knows of a key.
+    /// A request for one replica's version of a key, and optionally its value. `readReply` carries
+    /// the result.
     package static let read = FrameKind(rawValue: 34)
     package static let readReply = FrameKind(rawValue: 35)
-    /// Many writes, and the ids of those that the owner has accepted: see `ClientBatch`.
+    /// A batch of writes (see `ClientBatch`). The reply lists the request IDs that the replica
+    /// accepted.
     package static let writes = FrameKind(rawValue: 78)
     package static let written = FrameKind(rawValue: 79)
-    /// Many keys, and their versions.
+    /// A batch of keys whose versions are requested. The reply carries the versions.
     package static let reads = FrameKind(rawValue: 80)
     package static let versions = FrameKind(rawValue: 81)
-    /// Many keys, and their records.
+    /// A batch of keys whose values are requested. The reply carries the records.
     package static let gets = FrameKind(rawValue: 84)
     package static let values = FrameKind(rawValue: 85)
 

@@ -19,7 +19,8 @@ extension MsgpackWriter {
         write(query.atLeast)
     }
 
-    /// Writes seen versions as a flat array: key, version, key, version, …
+    /// Writes the versions that the client has already seen as a flat array: key, version, key,
+    /// version, …
     private mutating func write(_ seen: [GrepQuery.Seen]) {
         writeArray(count: seen.count * 2)
         for seen in seen {
@@ -33,7 +34,7 @@ extension MsgpackWriter {
         for glob in filter.globs { write(glob) }
         if let type = filter.contentType { write(UInt64(type.rawValue)) } else { writeNil() }
         if let age = filter.newerThan {
-            // A time is a number, an age an array of its own.
+            // An absolute time is encoded as a number, a relative age as a one-element array.
             writeArray(count: 1)
             write(count: Int(max(0, age.wholeMilliseconds)))
         } else {
@@ -84,11 +85,11 @@ extension MsgpackReader {
         var query = GrepQuery(try readString())
         query.options = try readOptions()
         guard let output = GrepQuery.Output(rawValue: try readUInt8()) else {
-            throw .invalid("a kind of output")
+            throw .invalid("a grep output mode")
         }
         query.output = output
         guard let binary = GrepQuery.Binary(rawValue: try readUInt8()) else {
-            throw .invalid("a treatment of binary documents")
+            throw .invalid("a mode for binary documents")
         }
         query.binary = binary
         query.before = try readCount()
@@ -110,7 +111,7 @@ extension MsgpackReader {
     private mutating func readSeen() throws(MsgpackError) -> [GrepQuery.Seen] {
         let count = try readArrayCount()
         guard count.isMultiple(of: 2), count / 2 <= GrepQuery.mostSeen else {
-            throw .invalid("at most \(GrepQuery.mostSeen) pairs of keys and versions")
+            throw .invalid("at most \(GrepQuery.mostSeen) key-version pairs")
         }
         var seen: [GrepQuery.Seen] = []
         var bytes = 0
@@ -118,7 +119,7 @@ extension MsgpackReader {
             let key = try readKey()
             bytes += key.bytes.count
             guard bytes <= GrepQuery.mostSeenBytes else {
-                throw .invalid("keys of at most \(GrepQuery.mostSeenBytes) bytes")
+                throw .invalid("keys totalling at most \(GrepQuery.mostSeenBytes) bytes")
             }
             seen.append(GrepQuery.Seen(key, try readVersion()))
         }
@@ -141,7 +142,7 @@ extension MsgpackReader {
             (filter.globs + [filter.jsonPath ?? ""]).allSatisfy({
                 $0.utf8.count <= DocumentFilter.longestText
             })
-        else { throw .invalid("a filter within its limits") }
+        else { throw .invalid("a document filter within the glob count and length limits") }
         return filter
     }
 
@@ -162,7 +163,7 @@ extension MsgpackReader {
 
     private mutating func readLines() throws(MsgpackError) -> [DocumentHit.Line] {
         guard let lines = LineBlock.lines(try readSlice()) else {
-            throw .invalid("lines with their matches")
+            throw .invalid("a valid block of matching lines")
         }
         return lines
     }
@@ -182,11 +183,12 @@ extension MsgpackReader {
         return summary
     }
 
-    /// A bit that means nothing is refused: an answer would look more complete than it is.
+    /// Reads the bit set of reasons why a grep result is incomplete. Unknown bits are rejected,
+    /// because ignoring them would make the result look more complete than it is.
     private mutating func readReasons() throws(MsgpackError) -> Set<GrepSummary.Reason> {
         let bits = try readUInt8()
         let reasons = GrepSummary.Reason.allCases
-        guard bits < 1 << reasons.count else { throw .invalid("known reasons") }
+        guard bits < 1 << reasons.count else { throw .invalid("known reasons for an incomplete result") }
         return Set(reasons.filter { bits & 1 << $0.rawValue != 0 })
     }
 
@@ -198,19 +200,20 @@ extension MsgpackReader {
         return NodeSearch(node: node, name: name, work: SearchWork(numbers: numbers))
     }
 
-    /// Ascending, each at most once.
+    /// Reads a list of partitions, which must be strictly ascending.
     private mutating func readPartitions() throws(MsgpackError) -> [Partition] {
         let numbers = try readPackedNumbers()
         guard numbers.allSatisfy({ $0 < Partition.count }),
             zip(numbers, numbers.dropFirst()).allSatisfy({ $0 < $1 })
-        else { throw .invalid("ascending partitions below \(Partition.count)") }
+        else { throw .invalid("ascending partition numbers below \(Partition.count)") }
         return numbers.map(Partition.init(number:))
     }
 
-    /// A bit that means nothing is refused: ignoring it would change the question.
+    /// Reads the bit set of grep options. Unknown bits are rejected, because ignoring them would
+    /// change the meaning of the query.
     private mutating func readOptions() throws(MsgpackError) -> GrepQuery.Options {
         let bits = try readUInt8()
-        guard bits < 32 else { throw .invalid("known options") }
+        guard bits < 32 else { throw .invalid("known grep options") }
         return GrepQuery.Options(bits: bits)
     }
 }

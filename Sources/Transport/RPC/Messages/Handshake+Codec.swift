@@ -22,7 +22,7 @@ extension Hello {
             let highest = try reader.readUInt16()
             guard lowest <= highest else { throw .invalid("a range of protocol versions") }
             guard let role = Role(rawValue: try reader.readUInt8()) else {
-                throw .invalid("a role")
+                throw .invalid("a client or node role")
             }
             return Hello(
                 protocols: lowest...highest, role: role, cluster: try reader.readString(),
@@ -51,13 +51,13 @@ extension Welcome {
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
             let count = try reader.readArrayCount()
-            guard count == 6 || count == 7 else { throw .invalid("a welcome of 6 or 7 fields") }
+            guard count == 6 || count == 7 else { throw .invalid("a handshake reply with 6 or 7 fields") }
             var welcome = Welcome(
                 protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
                 clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
                 name: try reader.readString(), epoch: try reader.readUInt())
             guard (count == 7) == (welcome.protocolVersion >= ProtocolVersion.batchesOfClients)
-            else { throw .invalid("a welcome with the fields of its version") }
+            else { throw .invalid("a handshake reply whose field count matches its protocol version") }
             if count == 7 { welcome.keepsAllInMemory = try reader.readBool() }
             return welcome
         }

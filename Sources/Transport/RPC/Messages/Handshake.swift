@@ -1,20 +1,21 @@
 package import GrepvineDistCore
 
-/// The versions of the protocol that this build speaks.
+/// The RPC protocol versions that this build supports, and the version that introduced each
+/// feature.
 package enum ProtocolVersion {
-    /// Versions 1 and 2 had a longer record header and are not spoken any more.
+    /// The supported versions. Versions 1 and 2 use an incompatible, longer record header.
     package static let supported: ClosedRange<UInt16> = 3...6
-    /// From this one on, owners send the values of many keys in one frame, and know of which
-    /// partitions they may have missed writes.
+    /// The first version in which replicas return the values of many keys in one frame and track
+    /// the partitions in which they may have missed writes.
     package static let sendsValues: UInt16 = 4
-    /// From this one on, the clock in the header of an operation that is handed on is no earlier
-    /// than the moment at which that was done.
+    /// The first version in which the header clock of a forwarded atomic command is no earlier than
+    /// the time it was sent, so the receiver can compute the command's age.
     package static let datesOperations: UInt16 = 5
-    /// From this one on, a client may put many reads or writes into one frame, and a welcome says
-    /// whether the node keeps all values in memory.
+    /// The first version in which a client may batch reads or writes into one frame, and the
+    /// handshake reply states whether the node keeps all values in memory.
     package static let batchesOfClients: UInt16 = 6
 
-    /// The highest version that both sides speak; nil when there is none.
+    /// Returns the highest version in both ranges, or nil if the ranges do not overlap.
     package static func common(
         _ ours: ClosedRange<UInt16>, _ theirs: ClosedRange<UInt16>
     ) -> UInt16? {
@@ -22,8 +23,9 @@ package enum ProtocolVersion {
         return highest >= max(ours.lowerBound, theirs.lowerBound) ? highest : nil
     }
 
-    /// What is left of the supported versions when all members speak `common` at most; all of them
-    /// when it is unknown or not among them, as while a member is too old.
+    /// Returns the supported versions up to `common`, the highest version that all members support.
+    /// Returns all supported versions if `common` is unknown or unsupported, as when a member is
+    /// too old.
     package static func spoken(
         among common: UInt16?, of supported: ClosedRange<UInt16> = supported
     ) -> ClosedRange<UInt16> {
@@ -32,8 +34,10 @@ package enum ProtocolVersion {
     }
 }
 
-/// The first thing that the connecting side says: who it is and what it expects to find.
+/// The first message on an RPC connection. It identifies the connecting client or node and the
+/// cluster that it expects to reach.
 package struct Hello: Hashable, Sendable {
+    /// Whether the connecting side is a client or another node.
     package enum Role: UInt8, Sendable {
         case client = 0
         case node = 1
@@ -41,14 +45,15 @@ package struct Hello: Hashable, Sendable {
 
     package var protocols: ClosedRange<UInt16>
     package var role: Role
-    /// The cluster's name. Empty means any, and only a client may say that (P5).
+    /// The expected cluster name. An empty name matches any cluster and is allowed only for
+    /// clients, so that clusters never merge (P5).
     package var cluster: String
-    /// Nil until the speaker has joined a cluster, and for clients.
+    /// The sender's cluster ID; nil for clients and for nodes that have not joined a cluster.
     package var clusterID: NodeID?
-    /// Nil for clients.
+    /// The sender's node ID; nil for clients.
     package var node: NodeID?
     package var bootEpoch: UInt64
-    /// A node's name, or what a client wants to be called in logs.
+    /// The node name, or the name under which a client appears in logs.
     package var name: String
 
     package init(
@@ -65,19 +70,20 @@ package struct Hello: Hashable, Sendable {
     }
 }
 
-/// The answer to a hello that opens the connection.
+/// The reply that accepts a `HandshakeHello` and identifies the accepting node.
 package struct Welcome: Hashable, Sendable {
-    /// The version that both sides speak from here on.
+    /// The negotiated protocol version, used for the rest of the connection.
     package var protocolVersion: UInt16
     package var cluster: String
-    /// Nil while the node has not joined a cluster.
+    /// The node's cluster ID; nil until the node has joined a cluster.
     package var clusterID: NodeID?
     package var node: NodeID
     package var name: String
-    /// The epoch of the topology that the node holds, 0 when it has none.
+    /// The node's topology epoch, or 0 if it has no topology.
     package var epoch: UInt64
-    /// The node neither evicts values nor leaves them to its disk, so it does not matter to it
-    /// which owner a key is read from. False before protocol version 6.
+    /// Whether the node neither evicts values nor spills them to disk. If so, it does not need to
+    /// see reads to track which keys are in use, and a client may read from any replica. False
+    /// before protocol version 6.
     package var keepsAllInMemory = false
 
     package init(
@@ -93,14 +99,14 @@ package struct Welcome: Hashable, Sendable {
     }
 }
 
-/// The answer to a hello that ends the connection.
+/// The reply that rejects a `HandshakeHello` and ends the connection.
 package struct Refused: Hashable, Sendable {
     package var failure: Failure
 
     package init(_ failure: Failure) { self.failure = failure }
 
-    /// The two sides belong to different clusters: both names, and both ids when the names are
-    /// equal and only the ids differ.
+    /// Creates the rejection for a caller that expects a different cluster. The message includes
+    /// both cluster names, and both IDs if the names are equal.
     package static func wrongCluster(
         ours: String, oursID: NodeID?, theirs: String, theirsID: NodeID?
     ) -> Refused {
@@ -113,15 +119,17 @@ package struct Refused: Hashable, Sendable {
                 "this node belongs to cluster \(our), the caller expected cluster \(their)"))
     }
 
-    /// No version is spoken by both sides: both ranges.
+    /// Creates the rejection for a caller with no protocol version in common. The message includes
+    /// both version ranges.
     package static func unsupportedProtocol(
         ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>
     ) -> Refused {
         Refused(
             Failure(
                 .unsupportedProtocol,
-                "this node speaks protocol versions \(ours.lowerBound) to \(ours.upperBound), "
-                    + "the caller \(theirs.lowerBound) to \(theirs.upperBound)"))
+                "this node supports protocol versions \(ours.lowerBound) to"
+                    + " \(ours.upperBound), the caller supports \(theirs.lowerBound) to"
+                    + " \(theirs.upperBound)"))
     }
 
     private static func name(_ cluster: String, _ id: NodeID?) -> String {
@@ -130,6 +138,6 @@ package struct Refused: Hashable, Sendable {
 }
 
 extension Failure.Code {
-    /// The two sides share no version of the protocol.
+    /// The two sides of a connection have no protocol version in common.
     package static let unsupportedProtocol = Failure.Code(rawValue: "unsupported-protocol")
 }

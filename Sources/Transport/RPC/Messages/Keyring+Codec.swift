@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// A request is nil for a list, or the letter with the change. A ring is its number, its primary
-/// and its keys.
+/// Encodes keyring messages. A request is nil for `list`, or the encrypted envelope for `change`. A
+/// keyring is its version number, its primary key ID and its key IDs.
 extension MsgpackWriter {
     package mutating func write(_ request: KeyringRequest) {
         switch request {
@@ -37,7 +37,7 @@ extension MsgpackReader {
         if try readNilIfPresent() { return .list }
         let letter = try readBytes()
         guard letter.count <= KeyringLetter.longest else {
-            throw .invalid("a letter of at most \(KeyringLetter.longest) bytes")
+            throw .invalid("a keyring envelope of at most \(KeyringLetter.longest) bytes")
         }
         return .change(letter)
     }
@@ -54,7 +54,7 @@ extension MsgpackReader {
         let id = try readNodeID()
         let name = try readString()
         guard let standing = KeyringReport.Standing(rawValue: try readString()) else {
-            throw .invalid("how a node's keyring stands")
+            throw .invalid("a node's keyring status")
         }
         return KeyringReport.Node(
             id: id, name: name, standing: standing,
@@ -67,14 +67,14 @@ extension MsgpackReader {
         let primary = try readKeyID()
         let keys = try readList { (reader) throws(MsgpackError) in try reader.readKeyID() }
         guard let ring = Keyring(number: number, keys: keys, primary: primary) else {
-            throw .invalid("a keyring")
+            throw .invalid("a valid keyring")
         }
         return ring
     }
 
     private mutating func readKeyID() throws(MsgpackError) -> KeyID {
         guard let number = UInt32(exactly: try readUInt()) else {
-            throw .invalid("the name of a key")
+            throw .invalid("a 32-bit key ID")
         }
         return KeyID(rawValue: number)
     }

@@ -1,13 +1,15 @@
 package import GrepvineDistCore
 
-/// The lines of one document's hit as one block of bytes. A document may have a million of them,
-/// and as msgpack each would be seven values, which take several times the room of the text.
+/// Encodes the lines of one document's grep hit as a single binary block. A document can have a
+/// million matching lines, and in msgpack each would take seven values, several times the size of
+/// its text.
 ///
-/// For each line, as varints of seven bits a byte, lowest first: its number, its offset, the length
-/// of its text, the count of its matches above two bits (it matches, a line feed follows), and for
-/// each match how far it begins behind the one before and how long it is. Then the text.
+/// Each line is a series of LEB128 varints followed by its text. The varints are the line number,
+/// the byte offset, the text length, and the match count shifted left by two flag bits (bit 0: the
+/// line matches; bit 1: a line feed follows). Then come, for each match, its distance from the end
+/// of the previous match and its length.
 package enum LineBlock {
-    /// Bytes that the block will have.
+    /// Returns the encoded size of `lines`, in bytes.
     package static func size(of lines: [DocumentHit.Line]) -> Int {
         lines.reduce(0) { sum, line in
             let numbers = [line.number, line.offset, line.text.count, line.matches.count << 2]
@@ -53,7 +55,8 @@ package enum LineBlock {
         block.append(UInt8(truncatingIfNeeded: rest))
     }
 
-    /// Nil for what is no such block. Reserves nothing that the bytes do not hold.
+    /// Decodes a block, or returns nil if it is malformed. Allocations are bounded by the size of
+    /// the input.
     package static func lines(_ block: UnsafeRawBufferPointer) -> [DocumentHit.Line]? {
         var reader = BlockReader(bytes: block)
         var lines: [DocumentHit.Line] = []
@@ -65,6 +68,7 @@ package enum LineBlock {
     }
 }
 
+/// A cursor over a block encoded by `HitLineCodec`.
 private struct BlockReader {
     let bytes: UnsafeRawBufferPointer
     private var index = 0
@@ -73,7 +77,8 @@ private struct BlockReader {
 
     var remaining: Int { bytes.count - index }
 
-    /// In its only form: no more bytes than it needs, and at most 63 bits.
+    /// Reads a varint. Returns nil unless the encoding is the shortest possible and fits in 63
+    /// bits.
     private mutating func readNumber() -> Int? {
         var (number, shift) = (0, 0)
         while index < bytes.count, shift < 63 {
@@ -97,8 +102,8 @@ private struct BlockReader {
             isMatch: flags & 1 != 0, matches: matches, hasLineFeed: flags & 2 != 0)
     }
 
-    /// Ascending ranges that do not overlap and lie within the text, so that nobody who slices
-    /// the text by them can trap.
+    /// Reads `count` match ranges. They must be ascending, disjoint and within the text, so that
+    /// slicing the text with them cannot trap.
     private mutating func readMatches(_ count: Int, in length: Int) -> [Range<Int>]? {
         guard count <= remaining / 2 else { return nil }
         var matches: [Range<Int>] = []

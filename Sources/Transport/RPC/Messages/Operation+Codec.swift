@@ -1,6 +1,7 @@
 package import GrepvineDistCore
 
-/// A reply of an operation is an array of two: its shape, and what it holds.
+/// The wire tag of a `CommandReply` case. A reply is encoded as a two-element array: the tag and
+/// the payload.
 private enum ReplyShape: UInt8 {
     case ok = 0
     case null = 1
@@ -58,7 +59,7 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    /// How deep replies may lie in one another.
+    /// The maximum nesting depth of a reply.
     private static let deepestReply = 8
 
     package mutating func readOperationReply() throws(MsgpackError) -> OperationReply {
@@ -68,7 +69,7 @@ extension MsgpackReader {
     private mutating func readOperationReply(depth: Int) throws(MsgpackError) -> OperationReply {
         try enterArray(2)
         guard depth < Self.deepestReply, let shape = ReplyShape(rawValue: try readUInt8()) else {
-            throw .invalid("an operation's reply")
+            throw .invalid("a command reply")
         }
         switch shape {
         case .ok:

@@ -1,4 +1,5 @@
-/// Many 16-bit numbers as one byte string, little-endian: tables travel without a tag per number.
+/// Encodes an array of 16-bit numbers as one little-endian byte string, which avoids a msgpack type
+/// byte per number.
 enum Packed {
     static func bytes(_ numbers: [UInt16]) -> [UInt8] {
         var bytes: [UInt8] = []
@@ -14,7 +15,7 @@ enum Packed {
 extension MsgpackReader {
     mutating func readPackedNumbers() throws(MsgpackError) -> [UInt16] {
         let bytes = try readSlice()
-        guard bytes.count.isMultiple(of: 2) else { throw .invalid("whole 16-bit numbers") }
+        guard bytes.count.isMultiple(of: 2) else { throw .invalid("an even number of bytes for 16-bit numbers") }
         return (0..<bytes.count / 2).map { UInt16(bytes[$0 * 2]) | UInt16(bytes[$0 * 2 + 1]) << 8 }
     }
 }

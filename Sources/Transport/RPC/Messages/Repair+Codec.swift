@@ -40,7 +40,7 @@ extension MsgpackReader {
         var request = RepairRequest()
         if try !readNilIfPresent() {
             guard let number = UInt16(exactly: try readUInt()), number < Partition.count else {
-                throw .invalid("a partition")
+                throw .invalid("a partition number")
             }
             request.partition = Partition(number: number)
         }
@@ -72,13 +72,13 @@ extension MsgpackReader {
     private mutating func readAge() throws(MsgpackError) -> Duration? {
         if try readNilIfPresent() { return nil }
         let milliseconds = try readInt()
-        guard milliseconds >= 0 else { throw .invalid("an age") }
+        guard milliseconds >= 0 else { throw .invalid("a non-negative age") }
         return .milliseconds(milliseconds)
     }
 
-    /// Below 2³².
+    /// Reads a count that must be below 2³².
     private mutating func readSmall() throws(MsgpackError) -> Int {
-        guard let count = UInt32(exactly: try readUInt()) else { throw .invalid("a count") }
+        guard let count = UInt32(exactly: try readUInt()) else { throw .invalid("a 32-bit count") }
         return Int(count)
     }
 }

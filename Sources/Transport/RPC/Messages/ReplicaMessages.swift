@@ -1,26 +1,32 @@
 package import GrepvineDistCore
 
-// The bodies of the four frames of the data path, between nodes and from a client that coordinates
-// by itself. They are fixed binary and carry records in their stored form, so that a replica
-// appends the very bytes that came (docs/decisions).
+// The bodies of replica read and write frames, sent by coordinating nodes and clients. They use a
+// fixed binary layout and carry records in the storage format, so a replica appends the received
+// bytes without re-encoding them (decision 0003).
 
-/// `write`: 24 bytes, then what operations have answered if some have made the record, then the
-/// record. The first byte tells the kind of write, the seven others how long the answers are.
+/// The body of a `write` frame: a 24-byte header, the saved replies of any atomic commands that
+/// produced the record, and the record. Header byte 0 is the kind of write, bytes 1 to 7 are the
+/// length of the replies, and the rest is the expected version or the ballot.
 package struct WriteMessage {
-    /// Accept only if the stored version is not above this one.
+    /// For a conditional write: the replica accepts the record only if its stored version is not
+    /// higher than this one.
     package var expected: Version?
-    /// Sent by the operation with this ballot, whose promise does not stop it (C2).
+    /// The Paxos ballot, if this write is phase 2 (accept) of an atomic command. The promise made
+    /// to this ballot does not block the write (C2).
     package var ballot: Version?
 
     package static let size = 24
 
-    /// With both, the ballot counts.
+    /// Creates a write header. If both arguments are given, `expected` is ignored.
     package init(expected: Version? = nil, ballot: Version? = nil) {
         self.expected = ballot == nil ? expected : nil
         self.ballot = ballot
     }
 
-    /// - Parameter answers: only with a ballot.
+    /// Returns the frame body for `record`.
+    ///
+    /// - Parameter replies: The encoded replies of atomic commands. Ignored unless the write has a
+    ///   ballot.
     package func encoded(with record: [UInt8], answers: [UInt8] = []) -> [UInt8] {
         let answers = ballot == nil ? [] : answers
         var body = ByteWriter(capacity: Self.size + answers.count + record.count)
@@ -34,13 +40,15 @@ package struct WriteMessage {
         return body.bytes
     }
 
-    /// What operations have answered, of a body that `decode` takes.
+    /// Returns the saved atomic command replies in `body`, which `decode` must already have
+    /// accepted.
     package static func answers(in body: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         let count = Int(truncatingIfNeeded: body.word(at: 0) >> 8)
         return UnsafeRawBufferPointer(rebasing: body[size..<size + count])
     }
 
-    /// The message and the bytes of its record, which are not checked here.
+    /// Decodes the header and returns it with the record's bytes, which are not validated here.
+    /// Returns nil if the header is malformed.
     package static func decode(
         _ body: UnsafeRawBufferPointer
     ) -> (message: WriteMessage, record: UnsafeRawBufferPointer)? {
@@ -62,7 +70,8 @@ package struct WriteMessage {
     }
 }
 
-/// `writeReply`: 24 bytes. The request id of the frame names the attempt.
+/// The 24-byte body of a `writeReply` frame: a replica's result for one write. The frame's request
+/// ID identifies the write attempt.
 package struct WriteReplyMessage {
     package var reply: WriteCoordinator.Reply
 
@@ -117,7 +126,7 @@ package struct WriteReplyMessage {
     }
 }
 
-/// `read`: eight bytes, then the key.
+/// The body of a `read` frame: an 8-byte flag that requests the value, then the key.
 package enum ReadMessage {
     package static let headSize = 8
 
@@ -138,12 +147,17 @@ package enum ReadMessage {
     }
 }
 
-/// `promise`: a read by an operation (C2). 24 bytes, 24 more for a program, then the key. The
-/// answer is that to a read, or `promiseRefused` without a body: try a higher ballot, or later.
+/// The body of a Paxos phase 1 (prepare) request: it reads a key and asks the replica for a promise
+/// (C2). The layout is a 24-byte header, 24 more bytes for a transaction ID if there is one, then
+/// the key.
+///
+/// The replica sends a read reply, or an empty rejection frame, after which the proposer retries
+/// later or with a higher ballot.
 package struct PromiseMessage: Hashable, Sendable {
     package var ballot: Version
     package var wantsValue = false
-    /// Others may not take the promise over before they know what this program has decided.
+    /// The transaction for which the promise is an intent. Other proposers must learn that
+    /// transaction's outcome before they preempt the promise.
     package var program: CommitRecord.ID?
 
     package init(_ ballot: Version, wantsValue: Bool = false, for program: CommitRecord.ID? = nil) {
@@ -184,8 +198,9 @@ package struct PromiseMessage: Hashable, Sendable {
     }
 }
 
-/// `missed`: an owner that seems to lack this version of a key, which the receiver holds (H1). 32
-/// bytes, then the key. Nobody answers it.
+/// The body of a `missedWrite` frame: it reports that `owner` appears to lack this version of
+/// `key`, so that the receiver, which holds the version, stores a hint (H1). The layout is a
+/// 32-byte header, then the key. There is no reply.
 package struct MissedMessage: Hashable, Sendable {
     package var owner: NodeID
     package var version: Version
@@ -218,9 +233,12 @@ package struct MissedMessage: Hashable, Sendable {
     }
 }
 
-/// `readReply`: what an owner knows of a key; nil when it is no owner at its epoch, which the frame
-/// carries. 24 bytes, then the record when it was asked for. In the version's place an owner that
-/// holds nothing tells up to where all owners agreed on that.
+/// The body of a `readReply` frame: a replica's state for a key, in a 24-byte header followed by
+/// the record if it was requested.
+///
+/// `reply` is nil if the node does not own the key at the epoch in the frame header. If the key is
+/// absent, the version field carries the timestamp up to which all replicas are known to have
+/// agreed.
 package struct ReadReplyMessage {
     package var answer: ReadAnswer?
 
@@ -230,7 +248,7 @@ package struct ReadReplyMessage {
         return Self.head(code: 2, answer) + record.encoded()
     }
 
-    /// Encodes an answer with a record that is already in its stored form.
+    /// Encodes a reply with a record that is already in the storage format.
     package static func encoded(
         _ answer: ReadAnswer, with record: UnsafeRawBufferPointer
     ) -> [UInt8] {
@@ -284,7 +302,8 @@ package struct ReadReplyMessage {
 }
 
 extension IOBuffer {
-    /// One frame with the unconditional write of a record in its stored form.
+    /// Appends a `write` frame that unconditionally writes `record`, which must be in the storage
+    /// format.
     package mutating func appendWrite(_ header: FrameHeader, record: [UInt8]) {
         reserve(FrameHeader.size + WriteMessage.size + record.count)
         let mark = beginFrame()
@@ -293,7 +312,7 @@ extension IOBuffer {
         endFrame(mark, header)
     }
 
-    /// One frame with the read of a key.
+    /// Appends a `read` frame for `key`.
     package mutating func appendRead(_ header: FrameHeader, wantsValue: Bool, key: [UInt8]) {
         reserve(FrameHeader.size + ReadMessage.headSize + key.count)
         let mark = beginFrame()
@@ -308,7 +327,8 @@ extension IOBuffer {
 }
 
 extension UnsafeRawBufferPointer {
-    /// The little-endian word at `offset`. The caller has checked the count.
+    /// Returns the little-endian 64-bit integer at `offset`. The caller must have checked the
+    /// bounds.
     package func word(at offset: Int) -> UInt64 {
         UInt64(littleEndian: loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }

@@ -1,8 +1,9 @@
 package import GrepvineDistCore
 
-/// A request is an array: its operation, then its parts in the order of the case, except that
-/// the level follows the key.
+/// The wire encoding of `Request`: a msgpack array of the opcode followed by the case's associated
+/// values in order, except that the consistency level directly follows the key.
 extension Request {
+    /// The wire code of each `Request` case.
     fileprivate enum Verb: UInt8 {
         case get = 1
         case set = 2
@@ -22,7 +23,7 @@ extension Request {
         case operate = 16
         case flush = 17
 
-        /// Elements of the array, the operation included.
+        /// The length of the request's msgpack array, including the opcode.
         var elements: Int {
             switch self {
             case .get, .delete, .expire: 4
@@ -40,8 +41,8 @@ extension Request {
         return writer.bytes
     }
 
-    /// Appends to what the writer holds: clear it first and keep it, and encoding allocates
-    /// nothing.
+    /// Appends the encoded request to `writer`. Clear and reuse the writer to encode without
+    /// allocating.
     package func encode(into writer: inout MsgpackWriter) {
         switch self {
         case .get(let key, let level, let atLeast):
@@ -98,10 +99,10 @@ extension Request {
     private init(from reader: inout MsgpackReader) throws(MsgpackError) {
         let count = try reader.readArrayCount()
         guard let operation = Verb(rawValue: try reader.readUInt8()) else {
-            throw .invalid("an operation")
+            throw .invalid("a request opcode")
         }
         guard count == operation.elements else {
-            throw .invalid("an array of \(operation.elements)")
+            throw .invalid("an array of \(operation.elements) elements")
         }
         switch operation {
         case .get:

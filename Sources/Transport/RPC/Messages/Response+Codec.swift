@@ -1,7 +1,8 @@
 package import GrepvineDistCore
 
-/// A response is an array of two: which case, and its one part.
+/// The wire encoding of `Response`: a two-element msgpack array of the case's tag and its payload.
 extension Response {
+    /// The wire code of each `Response` case.
     fileprivate enum Shape: UInt8 {
         case entry = 1
         case written = 2
@@ -24,8 +25,8 @@ extension Response {
         return writer.bytes
     }
 
-    /// Appends to what the writer holds: clear it first and keep it, and encoding allocates
-    /// nothing.
+    /// Appends the encoded response to `writer`. Clear and reuse the writer to encode without
+    /// allocating.
     package func encode(into writer: inout MsgpackWriter) {
         switch self {
         case .entry(let entry):
@@ -78,7 +79,7 @@ extension Response {
         self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
             try reader.enterArray(2)
             guard let shape = Shape(rawValue: try reader.readUInt8()) else {
-                throw .invalid("a kind of response")
+                throw .invalid("a response tag")
             }
             return try Response(shape, from: &reader)
         }

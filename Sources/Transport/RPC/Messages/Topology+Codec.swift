@@ -35,7 +35,7 @@ extension MsgpackReader {
             replicas: try readCount(),
             members: try readList { (reader) throws(MsgpackError) in try reader.readMember() },
             ownerTable: try readPackedNumbers())
-        guard let topology else { throw .invalid("a topology without contradictions") }
+        guard let topology else { throw .invalid("a consistent topology") }
         return topology
     }
 
@@ -50,7 +50,7 @@ extension MsgpackReader {
 
     private mutating func readMemberState() throws(MsgpackError) -> Member.State {
         guard let state = Member.State(rawValue: try readUInt8()) else {
-            throw .invalid("the state of a member")
+            throw .invalid("a member state")
         }
         return state
     }

@@ -1,20 +1,21 @@
 import Glibc
 
-/// The content of one file at a time: small ones are read into a buffer that all share, large ones
-/// are mapped.
+/// Provides the contents of one file at a time. Small files are read into a reused buffer, and
+/// large files are memory-mapped.
 final class FileContent {
     private var buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 64)
 
     deinit { buffer.deallocate() }
 
-    /// Calls `body` with all of the file. The bytes are valid until it returns.
+    /// Calls `body` with the entire contents of the file. The bytes are valid until `body` returns.
     func withBytes<Answer>(
         of path: [UInt8], size: Int, _ body: (UnsafeRawBufferPointer) throws -> Answer
     ) throws -> Answer {
         let file = path.withPath { open($0, O_RDONLY | O_CLOEXEC) }
         guard file >= 0 else { throw FileBytes.Refusal(reason: systemError) }
         defer { close(file) }
-        // Files of the kernel claim to be empty, and others may grow while they are read.
+        // Only large files are mapped. The others are read to the end, because files in `/proc`
+        // report size 0 and regular files may grow.
         if size > buffer.count {
             if let map = mmap(nil, size, PROT_READ, MAP_PRIVATE, file, 0), map != MAP_FAILED {
                 defer { munmap(map, size) }
@@ -25,8 +26,8 @@ final class FileContent {
         return try body(UnsafeRawBufferPointer(rebasing: buffer[..<readAll(file)]))
     }
 
-    /// Gives the memory back that the beginning of a mapped file takes. Whoever looks there again
-    /// finds it all the same.
+    /// Releases the resident pages of a mapped file before offset `end`. They are faulted in again
+    /// if accessed.
     static func forget(_ bytes: UnsafeRawBufferPointer, upTo end: Int) {
         let page = Int(getpagesize())
         guard let start = bytes.baseAddress, Int(bitPattern: start) % page == 0 else { return }
@@ -48,7 +49,7 @@ final class FileContent {
     private func grow() throws {
         guard buffer.count < FileBytes.largest else {
             throw FileBytes.Refusal(
-                reason: "larger than the limit of \(ByteText.text(FileBytes.largest))")
+                reason: "file size exceeds the limit of \(ByteText.text(FileBytes.largest))")
         }
         let larger = UnsafeMutableRawBufferPointer.allocate(
             byteCount: buffer.count * 2, alignment: 64)

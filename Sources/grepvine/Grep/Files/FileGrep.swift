@@ -2,7 +2,8 @@ import Glibc
 import GrepvineDistCore
 import GrepvineSearch
 
-/// `grep --files`: the same matcher and the same output over plain files, one after the other.
+/// Implements `grep --files`: searches local files one at a time, with the same matcher and output
+/// format as a cluster grep.
 struct FileGrep {
     private let request: GrepRequest
     private let console: Console
@@ -15,9 +16,10 @@ struct FileGrep {
     private var failures = 0
     private var lastShown = ProcessFacts.monotonicNanoseconds
 
-    /// Longer files are printed while they are searched.
+    /// Hits in files larger than this many bytes are printed while the search is still running.
     private static let longestAtOnce = 1 << 20
-    /// So long may a line wait for others that are shown with it.
+    /// Output is flushed at the next hit once this many nanoseconds have passed since the last
+    /// write.
     private static let patience: Int64 = 100_000_000
 
     init(_ request: GrepRequest, _ console: Console) throws {
@@ -30,7 +32,7 @@ struct FileGrep {
         }
         selector = try DocumentSelector(query)
         found = try LineMatcher(query)
-        // A file that somebody named is searched whatever it holds.
+        // A file given on the command line is searched even if it is binary, as in ripgrep.
         if query.binary == .isSkipped { query.binary = .isReported }
         if query.binary == .isReported, request.style.form == .json { query.binary = .endsLines }
         named = try LineMatcher(query)
@@ -54,7 +56,7 @@ struct FileGrep {
         for failure in walk.failures[reported...] { report(failure.path, failure.reason) }
         if selection.paths.isEmpty, summary.documentsSearched == 0, failures == 0 {
             failures += 1
-            console.say("grepvine: no file was searched: the filters leave none")
+            console.say("grepvine: no files were searched; check the filters")
         }
         let elapsed = Duration.nanoseconds(ProcessFacts.monotonicNanoseconds - start)
         printer.finish(summary, elapsed: elapsed, to: &bytes)
@@ -68,7 +70,7 @@ struct FileGrep {
         return hasHits ? .success : .negative
     }
 
-    /// Nobody reads on, or one hit was enough.
+    /// Whether to stop early, because the output is closed or `--quiet` has found a match.
     private var isDone: Bool {
         if console.output.isClosed { return true }
         return request.isQuiet && printer.statistics.documents > 0
@@ -98,7 +100,7 @@ struct FileGrep {
         show(force: console.output.isTerminal || now - lastShown > Self.patience)
     }
 
-    /// Lines of a long file are shown as they are found, and need no memory.
+    /// Searches a large file and prints lines as they are found, so that memory use stays bounded.
     private mutating func searchInPieces(
         _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
     ) {

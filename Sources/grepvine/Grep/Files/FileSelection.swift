@@ -1,9 +1,9 @@
 import Glibc
 
-/// Which files `grep --files` searches: all of those named, and all at and below directories,
-/// hidden and ignored ones too: what `rg -uu` searches.
+/// The files that `grep --files` searches: the given paths and, recursively, the contents of
+/// directories. Hidden and ignored files are included, as with `rg -uu`.
 struct FileSelection: Hashable, Sendable {
-    /// Any bytes: names of files need not be text.
+    /// The paths as raw bytes, since file names need not be UTF-8.
     let paths: [[UInt8]]
     let mostDepth: Int?
     let largest: Int?
@@ -14,7 +14,7 @@ struct FileSelection: Hashable, Sendable {
         largest = values.optionalByteCount("max-filesize")
     }
 
-    /// Then nobody needs to be told which file a line is from.
+    /// Whether exactly one file is searched, in which case the output omits its name by default.
     var isOneFile: Bool {
         guard paths.count == 1 else { return false }
         var facts = stat()

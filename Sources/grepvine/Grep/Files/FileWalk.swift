@@ -1,28 +1,29 @@
 import Glibc
 import GrepvineSearch
 
-/// Visits regular files at and below paths, the names of each directory in the order of their
-/// bytes. Symbolic links are followed where they are given and not where they are found; so are
-/// pipes, and `-` is the standard input.
+/// A depth-first iterator over the regular files under a set of paths, with each directory sorted
+/// bytewise by name. Symbolic links and pipes are read only if given explicitly, and `-` means
+/// standard input.
 struct FileWalk {
-    /// A file and how it was come by: named, or found below a directory.
+    /// A file to search, and whether it was given explicitly or found in a directory.
     struct Entry {
         var path: [UInt8]
         var isNamed: Bool
         var facts: stat
     }
 
+    /// A path that has been discovered but not yet visited.
     private struct Waiting {
         var path: [UInt8]
         var depth: Int
-        /// What the globs are matched against.
+        /// The name that `--glob` patterns are matched against.
         var key: [UInt8]
     }
 
     private let selection: FileSelection
     private let globs: KeyGlobs
     private var waiting: [Waiting] = []
-    /// What could not be read, and why.
+    /// The paths that could not be read, each with the reason.
     private(set) var failures: [(path: [UInt8], reason: String)] = []
 
     init(_ selection: FileSelection, globs: KeyGlobs) {
