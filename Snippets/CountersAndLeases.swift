@@ -13,7 +13,7 @@ try await withClient(configuration) { client in
         Array(((entry?.text ?? "") + "visitor \(hits)\n").utf8)
     }
 
-    try await client.withLease("report", lasting: .seconds(10)) { lease in
+    try await client.withLease("report", ttl: .seconds(10)) { lease in
         // The system that stores the report should reject a fencing token below the highest it has
         // seen.
         print("writing the report with token \(lease.token)")

@@ -108,7 +108,9 @@ static int ignore(lua_State *state) {
 // encoders limit neither their time nor their output.
 static void measure(lua_State *state, int index, size_t *left, int depth) {
     size_t size = lua_type(state, index) == LUA_TSTRING ? lua_objlen(state, index) + 8 : 32;
-    if (size > *left || depth > 200) luaL_error(state, "ERR value exceeds the size or nesting limit");
+    if (size > *left || depth > 200) {
+        luaL_error(state, "ERR value exceeds the size or nesting limit");
+    }
     *left -= size;
     if (lua_type(state, index) != LUA_TTABLE) return;
     luaL_checkstack(state, 4, "value is nested too deeply");

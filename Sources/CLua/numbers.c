@@ -134,7 +134,9 @@ static struct item next(lua_State *state, struct format *format, size_t position
         case 'c': item.kind = 'c'; item.size = number(state, format, 1); return item;
         default: luaL_error(state, "invalid format option '%c'", letter);
         }
-        if (item.size == 0 || item.size > 8) luaL_error(state, "integer size must be between 1 and 8 bytes");
+        if (item.size == 0 || item.size > 8) {
+            luaL_error(state, "integer size must be between 1 and 8 bytes");
+        }
         size_t multiple = item.size < format->alignment ? item.size : format->alignment;
         // Same formula as in Redis. It aligns correctly only if the size is a power of two.
         item.padding = (multiple - (position & (multiple - 1))) & (multiple - 1);
@@ -227,7 +229,9 @@ static int unpack(lua_State *state) {
     size_t length;
     const char *text = luaL_checklstring(state, 2, &length);
     double first = luaL_optnumber(state, 3, 1);
-    if (!(first >= 1 && first <= (double)length + 1)) return luaL_error(state, "offset is out of range");
+    if (!(first >= 1 && first <= (double)length + 1)) {
+        return luaL_error(state, "offset is out of range");
+    }
     size_t position = (size_t)first - 1;
     int top = lua_gettop(state);
     for (;;) {

@@ -60,38 +60,38 @@ public struct GrepStream: AsyncSequence, Sendable {
     /// Creates an iterator. Each iterator runs the query again.
     public func makeAsyncIterator() -> Iterator {
         Iterator(
-            GrepPull(
-                client: client, query: session?.naming(query) ?? query, timeout: timeout,
+            GrepExecution(
+                client: client, query: session?.addingVersions(query) ?? query, timeout: timeout,
                 session: session))
     }
 
     /// An iterator over one execution of the query. Discarding it stops the search.
     public struct Iterator: AsyncIteratorProtocol {
-        private let pull: GrepPull
+        private let execution: GrepExecution
 
-        fileprivate init(_ pull: GrepPull) { self.pull = pull }
+        fileprivate init(_ execution: GrepExecution) { self.execution = execution }
 
         /// Returns the next event, or nil after the summary. A thrown failure ends the stream.
         public mutating func next() async throws(GrepvineFailure) -> GrepEvent? {
-            try await pull.next()
+            try await execution.next()
         }
 
         /// Returns the next event, or nil after the summary, for a caller isolated to `actor`.
         public mutating func next(
             isolation actor: isolated (any Actor)?
         ) async throws(GrepvineFailure) -> GrepEvent? {
-            try await pull.next()
+            try await execution.next()
         }
     }
 }
 
 /// One execution of a grep query, which fetches batches on demand. Deinitialising it cancels the
 /// search.
-private final class GrepPull {
+private final class GrepExecution {
     private enum State {
         case unopened
         /// A request for the next batch is in flight.
-        case ahead(Call)
+        case fetching(PendingCall)
         case ended
     }
 
@@ -119,7 +119,7 @@ private final class GrepPull {
         while true {
             if next < hits.count {
                 next += 1
-                session?.note(hits[next - 1])
+                session?.record(hits[next - 1])
                 return .hit(hits[next - 1])
             }
             if let last = summary {
@@ -129,7 +129,7 @@ private final class GrepPull {
             if case .ended = state { return nil }
             do throws(Failure) {
                 if Task.isCancelled { throw .taskCancelled }
-                try take(try await fetch())
+                try handleBatch(try await fetch())
             } catch {
                 close()
                 throw error
@@ -137,28 +137,30 @@ private final class GrepPull {
         }
     }
 
-    private func fetch() async throws(Failure) -> Call.Reply {
-        let call: Call
+    private func fetch() async throws(Failure) -> PendingCall.Reply {
+        let call: PendingCall
         switch state {
-        case .ahead(let underWay): call = underWay
+        case .fetching(let inFlight): call = inFlight
         case .unopened, .ended:
-            try query.checkSeen()
-            for seen in query.atLeast { try client.check(seen.key) }
+            try query.checkKeyVersionLimits()
+            for seen in query.atLeast { try client.validate(seen.key) }
             call = try client.submit(.grep(query), to: .anyNode(first: nil), timeout: timeout)
-            state = .ahead(call)
+            state = .fetching(call)
         }
-        return await client.answer(to: call)
+        return await client.awaitReply(to: call)
     }
 
-    private func take(_ reply: Call.Reply) throws(Failure) {
-        guard case .hits(let batch) = try reply.result.get() else { throw Failure.mismatch }
+    private func handleBatch(_ reply: PendingCall.Reply) throws(Failure) {
+        guard case .hits(let batch) = try reply.result.get() else {
+            throw Failure.unexpectedResponse
+        }
         (hits, next, summary) = (batch.hits, 0, batch.summary)
         guard batch.summary == nil else {
             (state, stream) = (.ended, nil)
             return
         }
         stream = (batch.stream, reply.connection)
-        state = .ahead(
+        state = .fetching(
             try client.submit(
                 .grepNext(stream: batch.stream), to: .connection(reply.connection),
                 timeout: timeout))
@@ -166,7 +168,7 @@ private final class GrepPull {
 
     /// Cancels the request in flight and closes the stream on the node.
     private func close() {
-        if case .ahead(let call) = state { client.cancel(call) }
+        if case .fetching(let call) = state { client.cancel(call) }
         state = .ended
         guard let (number, connection) = stream else { return }
         stream = nil

@@ -2,13 +2,13 @@ package import GrepvineDistCore
 
 extension ContentType {
     /// The content type that a collection has once it is chunked.
-    var whenLong: ContentType {
+    var chunked: ContentType {
         switch self {
-        case .list: .longList
-        case .hash: .longHash
-        case .set: .longSet
-        case .sortedSet: .longSortedSet
-        case .stream: .longStream
+        case .list: .chunkedList
+        case .hash: .chunkedHash
+        case .set: .chunkedSet
+        case .sortedSet: .chunkedSortedSet
+        case .stream: .chunkedStream
         default: self
         }
     }
@@ -22,7 +22,7 @@ extension ContentType {
 
     /// The type name that the TYPE command returns.
     package var redisName: String {
-        switch whenShort {
+        switch unchunked {
         case .hash: "hash"
         case .list: "list"
         case .set: "set"

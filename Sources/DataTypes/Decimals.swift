@@ -16,13 +16,13 @@ extension Double {
     /// Parses a finite decimal number without surrounding spaces.
     package init?(decimal text: [UInt8]) {
         guard (1...512).contains(text.count),
-            text.allSatisfy(Self.isOfDecimal),
+            text.allSatisfy(Self.isDecimalCharacter),
             let number = Double(String(decoding: text, as: UTF8.self)), number.isFinite
         else { return nil }
         self = number
     }
 
-    private static func isOfDecimal(_ byte: UInt8) -> Bool {
+    private static func isDecimalCharacter(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "+"), UInt8(ascii: "-"),
             UInt8(ascii: "."), UInt8(ascii: "e"), UInt8(ascii: "E"):
@@ -34,13 +34,13 @@ extension Double {
 
 /// A decimal fixed-point number for INCRBYFLOAT and HINCRBYFLOAT. Applications use these commands
 /// for money, so 0.1 + 0.2 must be exactly 0.3.
-struct DecimalDigits {
+struct FixedPointDecimal {
     private var digits: Int64
     /// The number of digits after the decimal point.
     private var scale: Int
 
     /// The maximum number of fractional digits, the same as Redis prints.
-    private static let longestScale = 17
+    private static let maxScale = 17
 
     /// Returns nil if the text is not a number, or its digits do not fit into an `Int64` or exceed
     /// `maxScale`.
@@ -60,7 +60,7 @@ struct DecimalDigits {
             case UInt8(ascii: ".") where !isFraction: isFraction = true
             case UInt8(ascii: "e"), UInt8(ascii: "E"):
                 guard let exponent = Int(String(decoding: rest, as: UTF8.self)),
-                    abs(exponent) <= 2 * Self.longestScale
+                    abs(exponent) <= 2 * Self.maxScale
                 else { return nil }
                 scale -= exponent
                 rest = []
@@ -71,15 +71,15 @@ struct DecimalDigits {
             guard shift(by: -scale) else { return nil }
             scale = 0
         }
-        guard scale <= Self.longestScale else { return nil }
+        guard scale <= Self.maxScale else { return nil }
         if isNegative { digits = -digits }
     }
 
     /// Multiplies the digits by 10 to the power of `count`. Returns false on overflow.
     private mutating func shift(by count: Int) -> Bool {
         for _ in 0..<count {
-            let (product, isTooLong) = digits.multipliedReportingOverflow(by: 10)
-            guard !isTooLong else { return false }
+            let (product, didOverflow) = digits.multipliedReportingOverflow(by: 10)
+            guard !didOverflow else { return false }
             digits = product
         }
         return true
@@ -89,8 +89,8 @@ struct DecimalDigits {
     static func + (left: Self, right: Self) -> Self? {
         var (sum, other) = left.scale >= right.scale ? (left, right) : (right, left)
         guard other.shift(by: sum.scale - other.scale) else { return nil }
-        let (digits, isTooLong) = sum.digits.addingReportingOverflow(other.digits)
-        guard !isTooLong else { return nil }
+        let (digits, didOverflow) = sum.digits.addingReportingOverflow(other.digits)
+        guard !didOverflow else { return nil }
         sum.digits = digits
         return sum
     }
@@ -106,9 +106,9 @@ struct DecimalDigits {
 
     /// Returns the exact sum of two decimal strings, or the floating-point `sum` if the exact one
     /// cannot be represented.
-    static func sum(_ one: [UInt8], _ other: [UInt8], orAbout sum: Double) -> [UInt8] {
+    static func sum(_ one: [UInt8], _ other: [UInt8], fallback sum: Double) -> [UInt8] {
         guard let one = Self(one), let other = Self(other), let exact = one + other else {
-            return Array(sum.decimal.utf8)
+            return Array(sum.decimalText.utf8)
         }
         return Array(exact.text.utf8)
     }

@@ -10,48 +10,48 @@ package struct StoredValue: Sendable {
     /// The encoded value, or nil if `parsed` was modified after encoding. At least one of `text`
     /// and `parsed` is set.
     private var text: [UInt8]?
-    private(set) var parts: Parts?
+    private(set) var parsed: ParsedForm?
     /// Upper bound on the encoded size of a list that is being pushed to, in bytes. Nil if unknown.
-    private var mostBytes: Int?
+    private var maxEncodedSize: Int?
     /// The contents of the chunks loaded so far, by name. A chunk that no longer exists is empty.
-    package var texts: [[UInt8]: [UInt8]] = [:]
+    package var loadedChunks: [[UInt8]: [UInt8]] = [:]
     /// The chunks that the last command needs. The command must be retried once they are in
     /// `loadedChunks`.
-    package var wanted: [[UInt8]] = []
+    package var missingChunks: [[UInt8]] = []
 
     /// Collects the missing chunks of a batch of commands on one value, so that they can be loaded
     /// together.
-    package struct Wants {
+    package struct MissingChunkCollector {
         private let before: StoredValue?
         private var names: [[UInt8]] = []
 
         package init(_ value: StoredValue?) { before = value }
 
         /// Takes over the missing chunks that the last command recorded in `value`.
-        package mutating func take(from value: inout StoredValue?) {
-            guard let more = value?.wanted, !more.isEmpty else { return }
+        package mutating func collect(from value: inout StoredValue?) {
+            guard let more = value?.missingChunks, !more.isEmpty else { return }
             names += more
-            value?.wanted = []
+            value?.missingChunks = []
         }
 
         /// If any chunk is missing, restores the original value, lists the missing chunks in it and
         /// returns true. The entire batch must then be retried.
-        package func undo(_ value: inout StoredValue?) -> Bool {
+        package func rollBackIfNeeded(_ value: inout StoredValue?) -> Bool {
             guard !names.isEmpty else { return false }
             value = before
-            value?.wanted = Array(Set(names)).sorted { $0.lexicographicallyPrecedes($1) }
+            value?.missingChunks = Array(Set(names)).sorted { $0.lexicographicallyPrecedes($1) }
             return true
         }
     }
 
     /// The decoded form of a collection.
-    enum Parts: Hashable, Sendable {
-        case elements([Element])
+    enum ParsedForm: Hashable, Sendable {
+        case elements([CollectionElement])
         /// The members of a sorted set, in score order.
-        case members([Scored])
+        case members([ScoredMember])
         case stream(StreamValue)
-        case edited(EditedLines)
-        case table(LongTable)
+        case edited(EditedCollection)
+        case table(ChunkedTable)
 
         var encoded: [UInt8] {
             switch self {
@@ -64,12 +64,12 @@ package struct StoredValue: Sendable {
         }
 
         /// Upper bound on the encoded size in bytes, assuming that every byte is escaped.
-        var mostBytes: Int {
+        var maxEncodedSize: Int {
             switch self {
-            case .elements(let elements): elements.reduce(0) { $0 + $1.mostBytes }
+            case .elements(let elements): elements.reduce(0) { $0 + $1.maxEncodedSize }
             case .members(let members): members.reduce(0) { $0 + 2 * $1.member.count + 32 }
-            case .stream(let stream): stream.mostBytes
-            case .edited(let lines): lines.mostBytes
+            case .stream(let stream): stream.maxEncodedSize
+            case .edited(let lines): lines.maxEncodedSize
             case .table(let table): table.text.count
             }
         }
@@ -83,25 +83,25 @@ package struct StoredValue: Sendable {
         self.expiry = expiry
     }
 
-    init(_ parts: Parts, _ contentType: ContentType, expiry: WallTime?) {
-        self.parts = parts
+    init(_ parsed: ParsedForm, _ contentType: ContentType, expiry: WallTime?) {
+        self.parsed = parsed
         self.contentType = contentType
         self.expiry = expiry
     }
 
     package var bytes: [UInt8] {
-        get { text ?? parts?.encoded ?? [] }
-        set { (text, parts, mostBytes) = (newValue, nil, nil) }
+        get { text ?? parsed?.encoded ?? [] }
+        set { (text, parsed, maxEncodedSize) = (newValue, nil, nil) }
     }
 
     /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.
-    package mutating func settle() {
-        if text == nil { text = parts?.encoded }
+    package mutating func cacheEncoding() {
+        if text == nil { text = parsed?.encoded }
     }
 
     /// The text of an unchunked collection that has not been parsed; nil for any other value.
     var lines: [UInt8]? {
-        parts == nil && contentType.isCollection && !contentType.hasPieces ? text : nil
+        parsed == nil && contentType.isCollection && !contentType.isChunked ? text : nil
     }
 
     /// Modifies the collection's text in place.
@@ -116,44 +116,46 @@ package struct StoredValue: Sendable {
     ///
     /// - Returns: The new length, or nil if nothing was pushed because the value is not a parsed
     ///   list or might exceed `limit` bytes.
-    mutating func push(_ new: [Element], atHead: Bool, within limit: Int) -> Int? {
-        guard contentType == .list, case .elements(var elements)? = parts else { return nil }
-        let most = (mostBytes ?? parts?.mostBytes ?? 0) + Parts.elements(new).mostBytes
-        guard most <= limit else { return nil }
+    mutating func push(_ new: [CollectionElement], atHead: Bool, within limit: Int) -> Int? {
+        guard contentType == .list, case .elements(var elements)? = parsed else { return nil }
+        let sizeBound =
+            (maxEncodedSize ?? parsed?.maxEncodedSize ?? 0)
+            + ParsedForm.elements(new).maxEncodedSize
+        guard sizeBound <= limit else { return nil }
         // Drop the second reference to the array to avoid a copy on write.
-        parts = nil
+        parsed = nil
         if atHead { elements.insert(contentsOf: new.reversed(), at: 0) } else { elements += new }
-        (text, parts, mostBytes) = (nil, .elements(elements), most)
+        (text, parsed, maxEncodedSize) = (nil, .elements(elements), sizeBound)
         return elements.count
     }
 
     /// Chooses the representation for a batch of `count` commands. For a small batch, editing the
     /// text in place is fastest.
-    package mutating func prepare(forOperations count: Int) {
+    package mutating func prepare(forCommands count: Int) {
         guard count > 16, let text = lines else { return }
         switch contentType {
         case .hash, .set, .sortedSet:
-            guard text.count > Self.longText else { return }
-            parts = .edited(EditedLines(text, isByScore: contentType == .sortedSet))
+            guard text.count > Self.editThreshold else { return }
+            parsed = .edited(EditedCollection(text, isByScore: contentType == .sortedSet))
             self.text = nil
-        default: unfold()
+        default: parse()
         }
     }
 
     /// The size in bytes above which a batch uses an `EditedCollection`. Smaller collections are
     /// read in microseconds.
-    private static let longText = 16 << 10
+    private static let editThreshold = 16 << 10
 
     /// Whether the value is held as an `EditedCollection`.
-    var isEdited: Bool { if case .edited? = parts { true } else { false } }
+    var isEdited: Bool { if case .edited? = parsed { true } else { false } }
 
     /// Returns whether the `EditedCollection` is certain to stay within `limit`. If not, converts
     /// it back to plain text.
     ///
     /// - Parameter bytes: The maximum number of bytes that the next command can add.
     mutating func staysEdited(adding bytes: Int, within limit: Int) -> Bool {
-        guard case .edited(let lines)? = parts else { return false }
-        if lines.mostBytes + bytes <= limit { return true }
+        guard case .edited(let lines)? = parsed else { return false }
+        if lines.maxEncodedSize + bytes <= limit { return true }
         self.bytes = lines.encoded
         return false
     }
@@ -161,34 +163,37 @@ package struct StoredValue: Sendable {
     /// Applies `change` to a collection that holds only the named element, and records the result.
     /// Returns false if the entire collection is now empty.
     mutating func edit(_ name: [UInt8], _ change: (inout StoredValue?) -> Void) -> Bool {
-        guard case .edited(var lines)? = parts else { return true }
+        guard case .edited(var lines)? = parsed else { return true }
         // Drop the second reference to avoid a copy on write.
-        parts = nil
+        parsed = nil
         lines.change(name) { element in
             var part = element.map { StoredValue(.elements([$0]), contentType, expiry: nil) }
             change(&part)
             element = part.flatMap { CollectionText.decode($0.bytes).first }
         }
-        parts = .edited(lines)
+        parsed = .edited(lines)
         return !lines.isEmpty
     }
 
     /// Parses a collection once for the commands that follow.
-    package mutating func unfold() {
-        guard parts == nil, contentType.isCollection,
-            !contentType.hasPieces || contentType == .longStream
+    package mutating func parse() {
+        guard parsed == nil, contentType.isCollection,
+            !contentType.isChunked || contentType == .chunkedStream
         else { return }
         switch contentType {
-        case .sortedSet: parts = (try? Operation.members(self)).map { .members($0) }
-        case .stream, .longStream: parts = (try? StreamValue(self)).map { .stream($0) }
-        default: parts = .elements(CollectionText.decode(bytes))
+        case .sortedSet: parsed = (try? AtomicCommand.members(self)).map { .members($0) }
+        case .stream, .chunkedStream: parsed = (try? StreamValue(self)).map { .stream($0) }
+        default: parsed = .elements(CollectionText.decode(bytes))
         }
     }
 
     /// Returns whether the encoded value exceeds `limit` bytes, avoiding encoding it where
     /// possible.
-    func isLonger(than limit: Int) -> Bool {
-        if text == nil, let most = mostBytes ?? parts?.mostBytes, most <= limit { return false }
+    func isLarger(than limit: Int) -> Bool {
+        if text == nil, let sizeBound = maxEncodedSize ?? parsed?.maxEncodedSize, sizeBound <= limit
+        {
+            return false
+        }
         return bytes.count > limit
     }
 }
@@ -199,7 +204,7 @@ extension StoredValue: Hashable {
             return false
         }
         if let one = left.text, let other = right.text { return one == other }
-        if let one = left.parts, let other = right.parts { return one == other }
+        if let one = left.parsed, let other = right.parsed { return one == other }
         return left.bytes == right.bytes
     }
 

@@ -10,8 +10,8 @@ package enum Event {
     case frame(FrameHeader, body: UnsafeRawBufferPointer, from: NodeID)
     /// A gossip datagram that the runtime did not try to decrypt.
     case datagram([UInt8], from: Address)
-    case opened(OpenedDatagram, from: Address)
-    case unopened(UnopenedDatagram, from: Address)
+    case decrypted(DecryptedDatagram, from: Address)
+    case decryptionFailed(DecryptionFailure, from: Address)
     case keyring(KeyringEvent)
     /// The connection to a peer is established (`linkUp`), or has broken or failed to connect
     /// (`linkDown`).
@@ -26,7 +26,7 @@ package enum Event {
     /// The result of `Effect.resolve`: the addresses of a host name, empty if the lookup failed.
     case resolved(Address, [Address])
     /// The result of `Effect.diagnoseSeeds`.
-    case inquired([SeedFinding])
+    case seedsDiagnosed([SeedDiagnosis])
     /// Reports whether the runtime can accept and serve connections (S4).
     case dataPlane(isHealthy: Bool)
     /// The node is shutting down and should announce it, so that peers do not treat it as a crash.
@@ -41,7 +41,7 @@ package struct RequestID: Hashable, Sendable {
     package let number: UInt64
     /// The request's entry in the per-key ordering of its connection, which the reply releases; 0
     /// if it has none. Used only inside the node.
-    var line: UInt64 = 0
+    var keyOrderTicket: UInt64 = 0
 
     package init(session: UInt64, number: UInt64) {
         self.session = session
@@ -59,11 +59,11 @@ package enum Effect {
     /// Delivers a Pub/Sub message to a subscribed Redis client.
     indirect case message(PublishedMessage, to: UInt64)
     /// Delivers a line to a Redis client in MONITOR mode.
-    case line([UInt8], to: UInt64)
+    case monitorLine([UInt8], to: UInt64)
     /// Lists all keys that match a pattern, on behalf of a transaction or script.
-    case names([UInt8], RequestID)
+    case listKeys([UInt8], RequestID)
     /// Replies to a Redis client with the list of matching client connections.
-    indirect case clients(ClientFilter, RequestID)
+    indirect case listClients(ClientFilter, RequestID)
     /// Closes the matching Redis client connections and replies with their number.
     indirect case disconnect(ClientFilter, RequestID)
     /// Sends a gossip datagram. If it has the encrypted format, the runtime first encrypts it with
@@ -71,7 +71,7 @@ package enum Effect {
     case datagram([UInt8], to: Address)
     indirect case keyring(KeyringEffect)
     /// Maintains connections to exactly these peers.
-    case peers([Peer])
+    case peers([PeerEndpoint])
     /// Connects to the peer immediately unless already connected, because it is known to be up.
     case dial(NodeID)
     indirect case search(SearchTask)
@@ -86,7 +86,7 @@ package enum Effect {
     /// Resolves a host name, off the node's thread.
     case resolve(Address)
     /// Checks why these seeds do not respond, off the node's thread.
-    case inquire([Address])
+    case diagnoseSeeds([Address])
     /// Applies a client's fault-injection request to peer traffic and replies to the client.
     indirect case chaos(ChaosRequest, RequestID)
     /// Stops the node immediately with the given reason.
@@ -108,13 +108,13 @@ package struct ClientFilter: Hashable, Sendable {
 }
 
 /// The ID and address of a peer that the runtime must stay connected to.
-package struct Peer: Hashable, Sendable {
+package struct PeerEndpoint: Hashable, Sendable {
     package let id: NodeID
     package let address: Address
 }
 
 /// A human-readable explanation of why a seed does not respond.
-package struct SeedFinding: Hashable, Sendable {
+package struct SeedDiagnosis: Hashable, Sendable {
     package let seed: Address
     package let text: String
 

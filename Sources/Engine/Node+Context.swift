@@ -16,7 +16,7 @@ extension Node {
     }
 
     /// The time of the latest event.
-    package var now: Moment {
+    package var now: EventTime {
         get { context.now }
         set { context.now = newValue }
     }
@@ -45,16 +45,16 @@ extension Node {
 
     /// Converts the machine's clock readings to cluster time and advances the node to it. The
     /// runtime calls this once per event-loop iteration and passes the result with every event.
-    package mutating func moment(_ raw: Moment) -> Moment {
-        let now = context.time.moment(raw)
+    package mutating func advanceClock(_ raw: EventTime) -> EventTime {
+        let now = context.time.corrected(raw)
         replica.advance(to: now, &context)
         return context.now
     }
 
     /// Converts the machine's clock readings to the cluster's wall time, without advancing the
     /// node.
-    package func wall(at raw: Moment) -> WallTime {
+    package func wall(at raw: EventTime) -> WallTime {
         var time = context.time
-        return time.moment(raw).wall
+        return time.corrected(raw).wall
     }
 }

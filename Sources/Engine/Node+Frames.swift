@@ -8,14 +8,14 @@ extension Node {
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from peer: NodeID
     ) {
         context.metrics.frames += 1
-        if let place = context.peers.position(of: peer) {
-            context.peers.all[place].heard = context.now.instant
+        if let index = context.peers.position(of: peer) {
+            context.peers.all[index].lastFrameAt = context.now.instant
         }
-        guard let kind = PeerKind(rawValue: header.kind) else {
+        guard let kind = PeerMessageKind(rawValue: header.kind) else {
             context.metrics.invalidFrames += 1
             return
         }
-        if kind.servesClients { repair.lastServed = context.now.instant }
+        if kind.isClientTraffic { antiEntropy.lastServed = context.now.instant }
         // A timestamp too far in the future is counted and ignored (V3), but the frame is still
         // processed.
         _ = context.clock.observe(HybridClock(rawValue: header.clock), at: context.now.wall)
@@ -24,7 +24,9 @@ extension Node {
         }
         let deadline =
             header.deadline == 0 ? nil : context.now.instant + .milliseconds(Int(header.deadline))
-        let envelope = Envelope(header: header, sender: peer, deadline: deadline)
-        if !kind.message.receive(body, envelope, at: &self) { context.metrics.invalidFrames += 1 }
+        let envelope = MessageEnvelope(header: header, sender: peer, deadline: deadline)
+        if !kind.messageType.receive(body, envelope, at: &self) {
+            context.metrics.invalidFrames += 1
+        }
     }
 }

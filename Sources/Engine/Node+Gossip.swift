@@ -4,9 +4,9 @@ import GrepvineGossip
 /// Connects the membership protocol to the rest of the node.
 extension Node {
     /// Runs one step of the membership state machine and applies its effects.
-    mutating func gossiped(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
+    mutating func stepGossip(_ step: (inout Membership, Instant, inout [GossipEffect]) -> Void) {
         var effects: [GossipEffect] = []
-        context.gossip.latestBootEpoch = context.latestBootEpoch
+        context.gossip.maxBootEpoch = context.maxBootEpoch
         step(&context.gossip, context.now.instant, &effects)
         var changed = false
         for effect in effects {
@@ -15,8 +15,8 @@ extension Node {
                 context.effects.append(.datagram(bytes, to: address))
             case .changed(let event):
                 changed = true
-                context.note(event)
-            case .refused(let refusal): gossipGuard.log(refusal, &context)
+                context.handleMemberEvent(event)
+            case .rejected(let rejection): gossipFilter.log(rejection, &context)
             case .bootEpochBehind(let known):
                 guard known >= context.bootEpoch else { break }
                 context.raiseBootEpoch(above: known)
@@ -25,7 +25,7 @@ extension Node {
                 _ = context.send(.membership, context.nextID(), bytes, to: peer)
             case .broadcast(let broadcast): onBroadcast(broadcast)
             case .resolve(let name): context.effects.append(.resolve(name))
-            case .displaced(let address): context.giveWay(to: address)
+            case .displaced(let address): context.haltAsDuplicate(of: address)
             }
         }
         if changed { membersChanged() }
@@ -33,31 +33,33 @@ extension Node {
 
     /// Handles a member's latest broadcast of one kind (S5). Unknown kinds are ignored.
     private mutating func onBroadcast(_ broadcast: GossipBroadcast) {
-        guard broadcast.kind == .topology, let news = TopologyNews(broadcast.payload) else {
+        guard broadcast.kind == .topology,
+            let announcement = TopologyAnnouncement(broadcast.payload)
+        else {
             return
         }
-        formation.onTopologyNews(news, from: broadcast.origin.id, &context)
+        formation.onTopologyAnnouncement(announcement, from: broadcast.origin.id, &context)
     }
 
     /// Updates the peers, cluster formation and topology after a member's liveness or metadata has
     /// changed.
     private mutating func membersChanged() {
-        let away = context.peers.all.filter { $0.isLinked && !$0.isReachable }.map(\.id)
+        let unreachable = context.peers.all.filter { $0.isConnected && !$0.isReachable }.map(\.id)
         context.updatePeers()
-        for peer in away where context.isReachable(peer) { peerReturned(peer) }
+        for peer in unreachable where context.isReachable(peer) { peerReturned(peer) }
         seekTopology()
     }
 }
 
 /// Carries a `GossipStreamMessage`, which the membership protocol decodes itself.
 enum MembershipMessage: PeerMessage {
-    static let kind = PeerKind.membership
+    static let kind = PeerMessageKind.membership
 
     static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
         var isMessage = false
-        node.gossiped {
+        node.stepGossip {
             isMessage = $0.receive(
                 stream: Array(body)[...], from: envelope.sender, now: $1, into: &$2)
         }

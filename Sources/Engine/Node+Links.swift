@@ -3,27 +3,27 @@ import GrepvineGossip
 
 /// Handling of established and broken peer connections.
 extension Node {
-    mutating func linkUp(_ peer: NodeID, speaking version: UInt16) {
-        guard let index = context.peers.position(of: peer), !context.peers.all[index].isLinked
+    mutating func linkUp(_ peer: NodeID, protocolVersion version: UInt16) {
+        guard let index = context.peers.position(of: peer), !context.peers.all[index].isConnected
         else {
             return
         }
-        context.peers.all[index].isLinked = true
+        context.peers.all[index].isConnected = true
         context.peers.all[index].protocolVersion = version
-        context.peers.all[index].isAwaited = false
-        context.peers.all[index].route = RouteHealth()
+        context.peers.all[index].isDialingBack = false
+        context.peers.all[index].health = PeerHealth()
         context.log(.debug, "link-up", ["peer": .text(context.peers.all[index].name)])
-        clocks.ask(of: peer, &context)
-        keyring.tell(to: peer, &context)
+        clockSync.requestTime(from: peer, &context)
+        keyring.sendState(to: peer, &context)
         context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
         if context.topology == nil {
-            formation.followTopology(&context)
+            formation.pullNewerTopology(&context)
         } else {
             context.sendTopology(to: peer)
-            recovery.goOn(&context, replica)
+            recovery.resume(&context, replica)
             replica.partitions.compareSoon()
-            repair.start(with: peer, &context)
-            hints.welcome(peer, &context)
+            antiEntropy.start(with: peer, &context)
+            handoff.handleConnect(peer, &context)
         }
     }
 
@@ -32,40 +32,40 @@ extension Node {
     /// after a disconnect.
     mutating func peerReturned(_ peer: NodeID) {
         if let index = context.peers.position(of: peer) {
-            context.peers.all[index].route = RouteHealth()
+            context.peers.all[index].health = PeerHealth()
         }
         guard context.topology != nil else { return }
         replica.partitions.compareSoon()
-        repair.stop(with: peer)
-        repair.start(with: peer, &context)
-        hints.welcome(peer, &context)
+        antiEntropy.stop(with: peer)
+        antiEntropy.start(with: peer, &context)
+        handoff.handleConnect(peer, &context)
     }
 
     /// Marks a peer as disconnected and immediately fails or reroutes everything that is waiting
     /// for it.
     mutating func linkDown(_ peer: NodeID) {
         guard let index = context.peers.position(of: peer) else { return }
-        context.peers.all[index].isAwaited = false
+        context.peers.all[index].isDialingBack = false
         context.peers.all[index].outbox.removeAll()
-        guard context.peers.all[index].isLinked else { return }
-        context.peers.all[index].isLinked = false
-        context.peers.all[index].lost = context.now.instant
+        guard context.peers.all[index].isConnected else { return }
+        context.peers.all[index].isConnected = false
+        context.peers.all[index].disconnectedAt = context.now.instant
         formation.stopWaiting(for: peer)
-        recovery.drop(peer)
-        repair.stop(with: peer)
-        hints.interrupt(to: peer)
+        recovery.removePeer(peer)
+        antiEntropy.stop(with: peer)
+        handoff.handleDisconnect(from: peer)
         context.log(.debug, "link-down", ["peer": .text(context.peers.all[index].name)])
         context.gossip.linkChanged(to: peer, isUp: false, now: context.now.instant)
-        gossiped { $0.suspect(peer, now: $1, into: &$2) }
-        writes.resumeAll(&context)
-        reads.resumeAll(&context, &replica)
+        stepGossip { $0.reportUnreachable(peer, now: $1, into: &$2) }
+        writes.fallBackAll(&context)
+        reads.fallBackAll(&context, &replica)
         reads.failAll(at: peer, &context, &replica)
         writes.failAll(at: peer, &context, &replica)
-        operations.failAll(at: peer, &context, &replica)
-        flushes.fail(at: peer, &context, &replica)
+        atomicCommands.failAll(at: peer, &context, &replica)
+        flushes.handleDisconnect(from: peer, &context, &replica)
         greps.failSearches(at: peer, &context, replica)
-        keyQueries.failAll(at: peer, &context, replica)
-        keyring.lost(peer, &context)
+        keyspaceQueries.failAll(at: peer, &context, replica)
+        keyring.peerDisconnected(peer, &context)
         recovery.startPulls(&context, replica)
     }
 }

@@ -28,38 +28,38 @@ extension Node {
 
     /// Whether a GET or SET accesses the local store immediately, which makes prefetching
     /// worthwhile.
-    package func usesStoreAtOnce(readingAt level: Consistency?) -> Bool {
-        replica.usesStoreAtOnce(readingAt: level, context)
+    package func accessesStoreImmediately(readingAt level: Consistency?) -> Bool {
+        replica.accessesStoreImmediately(readingAt: level, context)
     }
 
     /// Serves a frame from a client that coordinates its own reads and writes.
     ///
     /// - Parameter served: The number of items served before an earlier call for this frame paused.
-    package mutating func answerAsOwner(
-        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after answered: Int,
+    package mutating func serveDirectClient(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after served: Int,
         output: inout IOBuffer
-    ) -> DirectClients.Progress {
-        repair.lastServed = context.now.instant
-        return directClients.answer(
-            header, body, after: answered, output: &output, &context, &replica)
+    ) -> DirectClientHandler.Progress {
+        antiEntropy.lastServed = context.now.instant
+        return directClientHandler.handle(
+            header, body, after: served, output: &output, &context, &replica)
     }
 
     /// Subscribes a client, and collects keyspace notifications if the subscription needs them.
     package mutating func subscribe(
         _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8]
     ) {
-        publishing.subscribe(client, to: kind, name, &context, &replica)
+        pubSub.subscribe(client, to: kind, name, &context, &replica)
     }
 
     /// Validates the handshake of a peer or client and returns the reply.
-    package mutating func greet(
-        _ hello: Hello, from address: String
-    ) -> Result<Welcome, RefusedError> {
-        context.greet(hello, from: address, isPersistent: replica.isPersistent)
+    package mutating func handleHello(
+        _ hello: HandshakeHello, from address: String
+    ) -> Result<HandshakeWelcome, HandshakeError> {
+        context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
     }
 
     /// A page that the store will soon write to, for another thread to fault in.
-    package mutating func takeUpcomingPage() -> UpcomingPage? { replica.takeUpcomingPage() }
+    package mutating func takeUpcomingPage() -> UpcomingHugePage? { replica.takeUpcomingPage() }
 
     /// Calls `body` with the replica and the context in a single access to the node.
     mutating func withReplica<Value>(
@@ -72,37 +72,37 @@ extension Node {
 // The write-ahead log and checkpoints.
 extension Node {
     /// Whether `drainUnpersisted` has anything to write.
-    package var hasUnkept: Bool {
-        replica.store.hasUnkept || !replica.fenceTable.changed.isEmpty
+    package var hasUnpersisted: Bool {
+        replica.store.hasUnpersisted || !replica.horizons.unpersisted.isEmpty
             || replica.persistence.hasUnloggedEvictions(replica.store)
     }
 
     /// Calls `body` with the bytes appended to the log since the last call.
-    package mutating func keepAll(
+    package mutating func drainLog(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {
-        replica.keepAll(body)
+        replica.drainLog(body)
     }
 
     /// Whether a checkpoint would free files or bring the one on disk up to date.
-    package var wantsMarks: Bool {
+    package var wantsCheckpoint: Bool {
         replica.store.hasFreed
             || replica.persistence.wantsCheckpoint(isComplete: replica.isComplete(context))
     }
 
     /// Whether a checkpoint must be written before anything is sent.
-    package var needsMarks: Bool {
+    package var needsCheckpoint: Bool {
         replica.persistence.needsCheckpoint(isComplete: replica.isComplete(context))
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
-    package mutating func takeMarks() -> (marks: KeptMarks, freed: [UInt64]) {
-        replica.takeMarks(context)
+    package mutating func makeCheckpoint() -> (checkpoint: Checkpoint, freed: [UInt64]) {
+        replica.makeCheckpoint(context)
     }
 
     /// Reports that a checkpoint is on disk.
-    package mutating func marksWereKept(_ noted: UInt64) {
-        replica.marksWereKept(noted, &context)
-        passOn()
+    package mutating func checkpointWasWritten(_ sequence: UInt64) {
+        replica.checkpointWasWritten(sequence, &context)
+        dispatchEvents()
     }
 }

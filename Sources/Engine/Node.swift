@@ -20,50 +20,50 @@ package struct Node: ~Copyable {
     // others through `context.events`.
 
     /// Coordinates writes.
-    var writes: Writes
+    var writes: WritePath
     /// Coordinates reads.
-    var reads: Reads
+    var reads: ReadPath
     /// Serves Swift clients that contact the owners of a key directly.
-    let directClients = DirectClients()
+    let directClientHandler = DirectClientHandler()
     /// Runs atomic commands, scripts and transactions with Paxos (C1–C5).
-    var operations = Operations()
+    var atomicCommands = AtomicCommands()
     /// Coordinates FLUSHALL.
-    var flushes = Flushes()
+    var flushes = FlushCoordinator()
     /// Delivers Pub/Sub messages and keyspace notifications.
-    package var publishing = Publishing()
+    package var pubSub = PubSub()
     /// Coordinates DBSIZE and SCAN.
-    package var keyQueries = KeyQueries()
+    package var keyspaceQueries = KeyspaceQueries()
     /// Coordinates greps for clients and searches this node's data (G1–G4).
-    package var greps = Greps()
+    package var greps = GrepCoordinator()
     /// Builds the trigram indexes for grep.
-    var indexing = Indexing()
+    var indexer = SegmentIndexer()
     /// Stores and replays writes that other owners missed (H1, H2).
-    var hints = Hints()
+    var handoff = HintedHandoff()
     /// Compares partitions with their other owners and exchanges the differences (A1–A3).
-    var repair: Repair
+    var antiEntropy: AntiEntropy
     /// Copies partitions from their other owners after this node has lost data (R5).
-    var recovery: Recovery
+    var recovery: ReplicaRecovery
     /// Advances the purge horizon and purges tombstones that all owners hold (T1–T5).
-    var fences: Fences
+    var tombstoneGC: TombstoneGC
     /// Compares the wall clocks of the members (decision 0031).
-    var clocks = Clocks()
+    var clockSync = ClockSync()
     /// Keeps the gossip encryption keys in sync across the cluster (S6).
-    var keyring = Keyrings()
+    var keyring = KeyringSync()
     /// Forms or joins a cluster and adopts new topologies (P5).
-    var formation: Formation
+    var formation: ClusterFormation
     /// Applies encryption and replay checks to incoming gossip (S6).
-    package internal(set) var gossipGuard: GossipGuard
+    package internal(set) var gossipFilter: GossipFilter
     /// Tracks whether the memory limit is causing writes to be rejected.
-    var memory = MemoryWatch()
+    var memoryMonitor = MemoryMonitor()
     /// Scripts, by the SHA-1 hash that EVALSHA uses.
     package var scripts = ScriptCache()
 
     /// Set while more requests are about to follow. Atomic commands are held back meanwhile, so
     /// that those on the same key share one Paxos round.
-    package var isGathering = false
-    private var nextUpkeep = Instant.start
+    package var isBatching = false
+    private var nextMaintenance = Instant.start
     /// Keys of other owners at which this node has recently seen chunked collections.
-    var longElsewhere: Set<KeyHash> = []
+    var remoteChunkedKeys: Set<KeyHash> = []
 
     /// Creates and starts a node.
     ///
@@ -73,87 +73,92 @@ package struct Node: ~Copyable {
     ///   - segmentLog: The on-disk log of the node's records; nil for an in-memory node.
     ///   - persisted: The records persisted by the previous boot.
     package init(
-        configuration: NodeConfiguration, state: PersistentState, seed: UInt64, now: Moment,
-        keeper: (any SegmentKeeper)? = nil, kept: KeptRecords? = nil
+        configuration: NodeConfiguration, state: PersistentState, seed: UInt64, now: EventTime,
+        segmentLog: (any SegmentLog)? = nil, persisted: PersistedRecords? = nil
     ) {
         var generator = SeededGenerator(seed: seed)
         let store = RecordStore(
             configuration: StoreConfiguration(
-                memoryLimit: configuration.limits.memory,
-                evicts: configuration.limits.eviction == .s3fifo, cools: keeper != nil,
-                evictionsRemembered: configuration.limits.evictionsRemembered,
+                memoryLimit: configuration.limits.maxMemory,
+                evicts: configuration.limits.eviction == .s3fifo, spills: segmentLog != nil,
+                evictionHistorySize: configuration.limits.evictionHistorySize,
                 seed: generator.next()))
         let timeouts = configuration.timeouts
-        formation = Formation(generator: SeededGenerator(seed: generator.next()))
-        recovery = Recovery(settled: now.instant + timeouts.operation + timeouts.retry)
+        formation = ClusterFormation(generator: SeededGenerator(seed: generator.next()))
+        recovery = ReplicaRecovery(
+            previousBootDeadline: now.instant + timeouts.operation + timeouts.retry)
         let firstID = generator.next() >> 8
         let gossip = Membership(
-            identity: Identity(id: state.id, bootEpoch: state.bootEpoch),
+            identity: MemberIdentity(id: state.id, bootEpoch: state.bootEpoch),
             name: configuration.name, address: configuration.address,
-            cluster: configuration.cluster, metadata: Metadata(),
+            cluster: configuration.cluster, metadata: MemberMetadata(),
             configuration: configuration.gossip, seeds: configuration.seeds,
-            seed: generator.next(), isSealed: configuration.gossipEncryption.seals)
+            seed: generator.next(), isEncrypted: configuration.gossipEncryption.encrypts)
         context = NodeContext(
             configuration: configuration, id: state.id, bootEpoch: state.bootEpoch, gossip: gossip,
             firstID: firstID, now: now)
-        replica = LocalReplica(store: store, keeper: keeper, timeouts: timeouts)
+        replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
         started = now.instant
-        writes = Writes(firstID: firstID)
-        reads = Reads(firstID: firstID, now: now.instant)
-        repair = Repair(
-            generator: SeededGenerator(seed: firstID ^ 0x5eed), settings: configuration.repair,
+        writes = WritePath(firstID: firstID)
+        reads = ReadPath(firstID: firstID, now: now.instant)
+        antiEntropy = AntiEntropy(
+            random: SeededGenerator(seed: firstID ^ 0x5eed), settings: configuration.repair,
             now: now.instant)
-        fences = Fences(now: now.instant)
-        gossipGuard = GossipGuard(
-            configuration.gossipEncryption, senders: configuration.gossip.maximumMembers)
+        tombstoneGC = TombstoneGC(now: now.instant)
+        gossipFilter = GossipFilter(
+            configuration.gossipEncryption, senders: configuration.gossip.maxMembers)
         keyring.ring = configuration.keyring
-        if let kept { replica.restore(kept, &context) }
+        if let persisted { replica.restore(persisted, &context) }
         start(with: state.topology)
     }
 
     /// Handles one event, leaving the resulting output in `effects` and the outboxes.
-    package mutating func handle(_ event: Event, at now: Moment) {
+    package mutating func handle(_ event: Event, at now: EventTime) {
         replica.advance(to: now, &context)
         switch event {
         case .request(let request, let id, let deadline):
-            onRequest(request, id, deadline: deadline)
+            handleRequest(request, id, deadline: deadline)
         case .frame(let header, let body, let peer):
             onFrame(header, body, from: peer)
         case .datagram(let bytes, let address):
-            guard gossipGuard.admits(bytes, from: address, &context) else { break }
-            gossiped { $0.receive(bytes, from: address, now: $1, into: &$2) }
-        case .opened(let opened, let address):
-            guard let datagram = gossipGuard.admit(opened, from: address, &context) else { break }
-            gossiped { $0.receive(datagram, size: opened.size, from: address, now: $1, into: &$2) }
-        case .unopened(let datagram, let address):
-            gossipGuard.onUnopened(datagram, from: address, &context)
+            guard gossipFilter.admits(bytes, from: address, &context) else { break }
+            stepGossip { $0.receive(bytes, from: address, now: $1, into: &$2) }
+        case .decrypted(let decrypted, let address):
+            guard let datagram = gossipFilter.admit(decrypted, from: address, &context) else {
+                break
+            }
+            stepGossip {
+                $0.receive(datagram, size: decrypted.size, from: address, now: $1, into: &$2)
+            }
+        case .decryptionFailed(let datagram, let address):
+            gossipFilter.onDecryptionFailure(datagram, from: address, &context)
         case .keyring(let event): keyring.onKeyring(event, &context)
-        case .linkUp(let peer, let version): linkUp(peer, speaking: version)
+        case .linkUp(let peer, let version): linkUp(peer, protocolVersion: version)
         case .linkDown(let peer): linkDown(peer)
         case .searched(let report): greps.onSearched(report, &context, &replica)
-        case .indexed(let report): indexing.onIndexed(report, &context, &replica)
+        case .indexed(let report): indexer.onIndexed(report, &context, &replica)
         case .sessionClosed(let session):
-            greps.close(of: session, &context)
-            operations.endAll(of: session, &context, &replica)
-            publishing.subscriptions.removeAll(of: session)
+            greps.closeStreams(of: session, &context)
+            atomicCommands.cancelTransactions(of: session, &context, &replica)
+            pubSub.subscriptions.removeAll(of: session)
         case .resolved(let name, let addresses):
-            gossiped { $0.resolved(name, to: addresses, now: $1, into: &$2) }
-        case .inquired(let findings): formation.onInquired(findings, &context)
+            stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }
+        case .seedsDiagnosed(let diagnoses): formation.onSeedsDiagnosed(diagnoses, &context)
         case .dataPlane(let isHealthy):
-            gossiped { membership, now, _ in membership.update(isHealthy: isHealthy, now: now) }
-        case .leaving: gossiped { $0.leave(now: $1, into: &$2) }
+            stepGossip { membership, now, _ in membership.update(isHealthy: isHealthy, now: now) }
+        case .leaving: stepGossip { $0.leave(now: $1, into: &$2) }
         case .wake: wake()
         }
-        passOn()
-        if !isGathering { startReady() }
-        replica.tellDecisions(&context)
+        dispatchEvents()
+        if !isBatching { startReady() }
+        replica.sendEvictionNotices(&context)
     }
 
     /// Ends a batch of requests and starts the atomic commands that were held back.
-    package mutating func endGathering() {
-        let hasGathered = isGathering || !operations.ready.isEmpty
-        isGathering = false
-        if hasGathered { startReady() }
+    package mutating func endBatch() {
+        let hasBatched = isBatching || !atomicCommands.ready.isEmpty
+        isBatching = false
+        if hasBatched { startReady() }
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier
@@ -161,12 +166,12 @@ package struct Node: ~Copyable {
     private mutating func startReady() {
         // Finishing one request can unblock others, which may also finish immediately.
         repeat {
-            while let key = operations.ready.popLast() {
-                operations.startRound(on: key, &context, &replica)
-                passOn()
+            while let key = atomicCommands.ready.popLast() {
+                atomicCommands.startRound(on: key, &context, &replica)
+                dispatchEvents()
             }
-            if context.replies.order.hasReady { startWaiting() }
-        } while !operations.ready.isEmpty
+            if context.replies.order.hasReady { startQueuedRequests() }
+        } while !atomicCommands.ready.isEmpty
     }
 
     /// Delivers the queued internal events depth-first: all events caused by one are handled before
@@ -174,53 +179,57 @@ package struct Node: ~Copyable {
     ///
     /// - Parameter start: Index of the first event to deliver. Earlier events belong to an
     ///   enclosing call.
-    mutating func passOn(from start: Int = 0) {
+    mutating func dispatchEvents(from start: Int = 0) {
         guard start < context.events.count else { return }
         var next = start
         while next < context.events.count {
             let event = context.events[next]
             next += 1
-            let told = context.events.count
-            pass(event)
-            if context.events.count > told { passOn(from: told) }
+            let queued = context.events.count
+            dispatch(event)
+            if context.events.count > queued { dispatchEvents(from: queued) }
         }
         context.events.removeLast(context.events.count - start)
     }
 
-    private mutating func pass(_ event: InternalEvent) {
+    private mutating func dispatch(_ event: InternalEvent) {
         switch event {
-        case .dirty(let partition, let owner): repair.markDirty(partition, at: owner, &context)
-        case .missed(let write, let owners): hints.keep(of: write, for: owners, &context)
-        case .silent(let owner): gossiped { $0.suspect(owner, now: $1, into: &$2) }
-        case .lost:
-            recovery.goOn(&context, replica)
+        case .partitionDirty(let partition, let owner):
+            antiEntropy.markDirty(partition, at: owner, &context)
+        case .writeMissed(let write, let owners):
+            handoff.storeHint(of: write, for: owners, &context)
+        case .peerUnresponsive(let owner):
+            stepGossip { $0.reportUnreachable(owner, now: $1, into: &$2) }
+        case .dataLost:
+            recovery.resume(&context, replica)
             formation.updateMetadata(&context, replica)
-        case .forgot(let partition):
-            recovery.restart(partition)
-            recovery.goOn(&context, replica)
-        case .flushed(let number, let peer): flushes.flushed(number, for: peer, &context, &replica)
-        case .metadata: formation.updateMetadata(&context, replica)
+        case .partitionReset(let partition):
+            recovery.cancelPulls(partition)
+            recovery.resume(&context, replica)
+        case .flushPersisted(let number, let peer):
+            flushes.acknowledge(number, for: peer, &context, &replica)
+        case .metadataChanged: formation.updateMetadata(&context, replica)
         case .message(let message, let envelope): message.deliver(envelope, to: &self)
-        case .searchLost(let search): greps.fail(search: search, &context, replica)
+        case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
         case .read(let order):
             reads.read(
                 order.key, level: .quorum, atLeast: order.atLeast, ballot: order.ballot,
                 purpose: order.purpose, deadline: order.deadline, &context, &replica)
         case .write(let write): writes.write(write, &context, &replica)
-        case .change(let mutation, let level, let purpose, let deadline):
+        case .mutate(let mutation, let level, let purpose, let deadline):
             writes.write(
                 mutation, level: level, purpose: purpose, deadline: deadline, &context, &replica)
-        case .hasRead(_, .opposed(let id), let outcome):
-            writes.hasRead(outcome, of: id, &context, &replica)
-        case .hasRead(let key, let purpose, let outcome):
-            operations.hasRead(key, purpose, outcome, &context, &replica)
-        case .hasWritten(.readRepair(let repair), let partition, let outcome):
-            reads.onRepaired(repair, partition, with: outcome, &context, &replica)
-        case .hasWritten(let purpose, _, let outcome):
-            operations.hasWritten(purpose, outcome, &context, &replica)
-        case .arrived(let key): operations.onArrival(at: key, &context)
+        case .readFinished(_, .writeConflict(let id), let outcome):
+            writes.handleConflictRead(outcome, of: id, &context, &replica)
+        case .readFinished(let key, let purpose, let outcome):
+            atomicCommands.handleRead(key, purpose, outcome, &context, &replica)
+        case .writeFinished(.readRepair(let repair), let partition, let outcome):
+            reads.handleRepairOutcome(repair, partition, with: outcome, &context, &replica)
+        case .writeFinished(let purpose, _, let outcome):
+            atomicCommands.handleWrite(purpose, outcome, &context, &replica)
+        case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):
-            publishing.publish(payload, to: channel, nil, &context)
+            pubSub.publish(payload, to: channel, nil, &context)
         }
     }
 
@@ -228,120 +237,126 @@ package struct Node: ~Copyable {
     package var nextWake: Instant {
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
-        next = min(next, reads.hedging.next)
-        next = min(next, min(recovery.nextRound, repair.nextDue))
-        return min(min(next, nextUpkeep), min(replica.upkeep.next, nextOrdinary))
+        next = min(next, reads.hedging.nextDeadline)
+        next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
+        return min(
+            min(next, nextMaintenance), min(replica.maintenance.nextSliceAt, nextFastPathTimeout))
     }
 
     /// When the oldest pending fast-path read or write reaches the retry timeout.
-    private var nextOrdinary: Instant {
-        let write = writes.ordinary.oldest.map { writes.ordinary[$0].began } ?? .distantFuture
-        let read = reads.ordinary.oldest.map { reads.ordinary[$0].began } ?? .distantFuture
+    private var nextFastPathTimeout: Instant {
+        let write = writes.fastPath.oldest.map { writes.fastPath[$0].startedAt } ?? .distantFuture
+        let read = reads.fastPath.oldest.map { reads.fastPath[$0].startedAt } ?? .distantFuture
         let oldest = min(write, read)
         return oldest == .distantFuture ? oldest : oldest + context.timeouts.retry
     }
 
     private mutating func wake() {
         if context.gossip.nextWake <= context.now.instant {
-            gossiped { $0.wake(now: $1, into: &$2) }
+            stepGossip { $0.wake(now: $1, into: &$2) }
         }
-        writes.ordinaryDue(&context)
-        reads.ordinaryDue(&context, &replica)
-        passOn()
+        writes.handleFastPathTimeouts(&context)
+        reads.handleFastPathTimeouts(&context, &replica)
+        dispatchEvents()
         for deadline in context.timers.takeDue(at: context.now.instant) {
-            pass(deadline)
-            passOn()
+            dispatch(deadline)
+            dispatchEvents()
         }
-        reads.hedgeDue(&context, &replica)
-        clocks.compare(&context, &replica)
-        passOn()
-        if recovery.nextRound <= context.now.instant { recovery.retry(&context, replica) }
-        if repair.nextDue <= context.now.instant { repair.due(&context, replica) }
-        if replica.upkeep.next <= context.now.instant { replica.continueUpkeep(context) }
-        if nextUpkeep <= context.now.instant {
-            nextUpkeep = context.now.instant + .milliseconds(100)
-            replica.beginUpkeep(context)
-            replica.noteClock(context)
-            indexing.look(&context, &replica)
-            memory.watch(&context, replica)
-            if let larger = formation.considerAdmitting(&context, replica) { adopt(larger) }
-            hints.tend(&context)
-            passOn()
-            replica.noteIsolation(context)
-            repair.tellBehind(&context)
-            repair.catchUp(&context, &replica)
-            writes.giveBackRoom()
-            reads.giveBackRoom()
-            context.replies.order.giveBackRoom()
-            operations.endOldPromises(&context, &replica)
-            operations.tendPieces(&context, &replica)
-            replica.keptAnswers.tend(now: context.now.instant)
-            operations.noteAwaited(&replica)
-            publishing.invalidateCaches(&context)
-            publishing.tellOfKeys(&context, &replica)
-            passOn()
-            repair.sweepExchanges(&context, replica)
-            fences.sweepRounds(&context, &replica)
-            if fences.isSurveyDue(&context, replica) {
-                fences.survey(from: watermark, &context, &replica)
+        reads.hedgeIfDue(&context, &replica)
+        clockSync.pollPeers(&context, &replica)
+        dispatchEvents()
+        if recovery.nextRetry <= context.now.instant { recovery.retry(&context, replica) }
+        if antiEntropy.nextDue <= context.now.instant {
+            antiEntropy.runDueComparisons(&context, replica)
+        }
+        if replica.maintenance.nextSliceAt <= context.now.instant {
+            replica.continueMaintenance(context)
+        }
+        if nextMaintenance <= context.now.instant {
+            nextMaintenance = context.now.instant + .milliseconds(100)
+            replica.beginMaintenance(context)
+            replica.persistClock(context)
+            indexer.tick(&context, &replica)
+            memoryMonitor.check(&context, replica)
+            if let larger = formation.admitMemberIfReady(&context, replica) { adopt(larger) }
+            handoff.tick(&context)
+            dispatchEvents()
+            replica.checkIsolation(context)
+            antiEntropy.reportLaggingOwners(&context)
+            antiEntropy.catchUp(&context, &replica)
+            writes.releaseSpareCapacity()
+            reads.releaseSpareCapacity()
+            context.replies.order.releaseSpareCapacity()
+            atomicCommands.resolveOverduePromises(&context, &replica)
+            atomicCommands.scanForOrphanChunks(&context, &replica)
+            replica.replyCache.expire(now: context.now.instant)
+            atomicCommands.updateBlockedKeys(&replica)
+            pubSub.invalidateCaches(&context)
+            pubSub.publishKeyEvents(&context, &replica)
+            dispatchEvents()
+            antiEntropy.expireExchanges(&context, replica)
+            tombstoneGC.handleRoundTimeouts(&context, &replica)
+            if tombstoneGC.isPollDue(&context, replica) {
+                tombstoneGC.startPoll(from: watermark, &context, &replica)
             }
             if context.configuration.plantedBug == .ageBasedPurge {
-                fences.purgeByAge(&context, &replica)
+                tombstoneGC.purgeByAge(&context, &replica)
             }
-            repair.scrub(&context, &replica)
+            antiEntropy.scrub(&context, &replica)
         }
     }
 
-    private mutating func pass(_ deadline: Deadline) {
+    private mutating func dispatch(_ deadline: TimerEvent) {
         switch deadline {
-        case .write(let id): writes.due(id, &context, &replica)
-        case .read(let id): reads.due(id, &context, &replica)
-        case .askAgain(let id): writes.askAgainDue(id, &context, &replica)
-        case .operation(let key): operations.operationDue(key)
-        case .program(let id): operations.programDue(id, &context, &replica)
-        case .handed(let number): operations.handedDue(number, &context, &replica)
-        case .publication(let number): publishing.due(number, &context)
-        case .flush(let number): flushes.due(number, &context, &replica)
-        case .pull(let id): recovery.pullDue(id, &context, replica)
-        case .fetch(let name): repair.fetchDue(name, &context, replica)
-        case .stream(let id): greps.due(id, &context, replica)
-        case .resting(let search): greps.restDue(search, &context, replica)
-        case .search(let id): greps.searchDue(id, &context)
-        case .keys(let id): keyQueries.due(id, &context, replica)
-        case .keyring(let id): keyring.due(id, &context)
-        case .formation: formationDue()
-        case .recovery: recovery.goOn(&context, replica)
+        case .write(let id): writes.handleTimer(id, &context, &replica)
+        case .read(let id): reads.handleTimer(id, &context, &replica)
+        case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
+        case .atomicCommandRetry(let key): atomicCommands.endBackoff(key)
+        case .transactionRetry(let id): atomicCommands.resumeTransaction(id, &context, &replica)
+        case .forwardedCommand(let number):
+            atomicCommands.handleForwardTimer(number, &context, &replica)
+        case .pubSub(let number): pubSub.finish(number, &context)
+        case .flush(let number): flushes.handleTimeout(number, &context, &replica)
+        case .pull(let id): recovery.handlePullTimeout(id, &context, replica)
+        case .fetch(let name): antiEntropy.resumeFetch(name, &context, replica)
+        case .grepStream(let id): greps.onStreamTimer(id, &context, replica)
+        case .deferredSearch(let search): greps.resumeDeferredSearch(search, &context, replica)
+        case .localSearch(let id): greps.onSearchTimer(id, &context)
+        case .keyspaceQuery(let id): keyspaceQueries.onTimeout(id, &context, replica)
+        case .keyring(let id): keyring.onTimeout(id, &context)
+        case .formation: onFormationTimer()
+        case .recovery: recovery.resume(&context, replica)
         }
     }
 }
 
-extension Moment {
+extension EventTime {
     /// The wall time minus one second. An expiry before this time has passed on every clock that is
     /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
     /// discarded only after this margin.
-    var certainlyPast: WallTime { wall + .seconds(-1) }
+    var safeExpiryCutoff: WallTime { wall + .seconds(-1) }
 }
 
 /// Identifies the work to resume when a timer fires. Timers are never cancelled, so that work may
 /// already have finished.
-enum Deadline {
+enum TimerEvent {
     case write(UInt64)
     case read(UInt64)
     /// Queries a write's replicas again, since they may now be able to reply.
-    case askAgain(UInt64)
+    case writeRetry(UInt64)
     /// Retries the atomic commands on a key after they were preempted.
-    case operation(Key)
+    case atomicCommandRetry(Key)
     /// Restarts a transaction.
-    case program(UInt64)
-    case handed(UInt64)
+    case transactionRetry(UInt64)
+    case forwardedCommand(UInt64)
     case flush(UInt64)
-    case publication(UInt64)
+    case pubSub(UInt64)
     case pull(UInt64)
-    case fetch(ExchangeName)
-    case stream(UInt64)
-    case resting(UInt64)
-    case search(UInt64)
-    case keys(UInt64)
+    case fetch(ExchangeID)
+    case grepStream(UInt64)
+    case deferredSearch(UInt64)
+    case localSearch(UInt64)
+    case keyspaceQuery(UInt64)
     case keyring(UInt64)
     case formation
     case recovery

@@ -26,7 +26,7 @@ public struct NodeConfiguration: Sendable {
     public var replaces: String?
     /// The number of nodes that must see one another to form a new cluster. If nil (the default), a
     /// node with seeds only joins an existing cluster.
-    public var expected: Int?
+    public var expectedNodes: Int?
     /// The replication factor: the number of nodes that store each key. Default: 3.
     public var replicas = 3
     /// The consistency level of reads that do not specify one. Default: `quorum`.
@@ -50,7 +50,7 @@ public struct NodeConfiguration: Sendable {
     /// less. Default: true.
     public var indexesForGrep = true
     /// Size in bytes of the blocks that a trigram index distinguishes.
-    package var indexUnitSize = 8 << 10
+    package var indexBlockSize = 8 << 10
     /// Limits on sizes, memory and concurrency.
     public var limits = NodeLimits()
     /// Timeouts for reads, writes and greps.
@@ -106,17 +106,17 @@ public struct NodeConfiguration: Sendable {
         case forgottenEvictions
         /// An owner runs a search although it lacks a version that the client has seen (violates
         /// G4).
-        case blindSearches
+        case staleSearches
         /// An owner accepts writes older than the ballot that it has promised (violates C2).
         case forgottenPromises
         /// An atomic command whose proposer failed is run again, even if it was already applied
         /// (violates C6).
-        case repeatedOperations
+        case repeatedCommands
         /// A transaction writes its keys without a commit record (violates decision 0037).
-        case halfPrograms
+        case partialTransactions
         /// Replies are sent before the records that they depend on are written to disk (violates
         /// D1).
-        case unwrittenAnswers
+        case repliesBeforePersist
         /// A record that another owner lacks is treated as deleted, although no tombstone exists.
         case absenceDeletes
     }
@@ -145,34 +145,34 @@ public struct NodeConfiguration: Sendable {
 /// instead of using more memory.
 public struct NodeLimits: Sendable {
     /// Maximum size of one value in bytes. Default: 8 MiB.
-    public var value = 8 << 20
+    public var maxValueSize = 8 << 20
     /// Target size in bytes of one chunk of a large collection. A list is chunked once it exceeds
     /// 2.5 times this size.
-    package var listPiece = 32 << 10
+    package var chunkSize = 32 << 10
     /// Maximum memory for records and indexes in bytes; nil for no limit. Default: 1 GiB.
-    public var memory: Int? = 1 << 30
+    public var maxMemory: Int? = 1 << 30
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
     /// Number of evictions remembered per partition; nil for as many as memory allows.
-    package var evictionsRemembered: Int?
+    package var evictionHistorySize: Int?
     /// Maximum number of operations waiting for replies from other replicas. Default: 65,536.
-    public var pendingOperations = 65_536
+    public var maxPendingOperations = 65_536
     /// Maximum bytes of records held by operations that wait for other replicas. Default: 256 MiB.
-    public var pendingBytes = 256 << 20
+    public var maxPendingBytes = 256 << 20
     /// Maximum bytes queued for one peer; further messages are dropped. Default: 64 MiB.
-    public var outboxBytes = 64 << 20
+    public var maxPeerOutputBytes = 64 << 20
     /// Maximum bytes of unread replies for one client, above which it is disconnected. Default: 64
     /// MiB.
-    public var outputBytes = 64 << 20
+    public var maxClientOutputBytes = 64 << 20
     /// Maximum number of greps that this node coordinates at once. Default: 64.
-    public var grepStreams = 64
+    public var maxConcurrentGreps = 64
     /// Maximum number of running or queued searches of this node's own data. Default: 64.
-    public var searches = 64
+    public var maxConcurrentSearches = 64
     /// Maximum bytes that one search may scan on this node, beyond which the result is marked
     /// incomplete. Default: nil, for no limit.
-    public var searchBytes: Int?
+    public var maxSearchBytes: Int?
     /// Maximum documents in one batch from a replica. Batches to clients hold twice as many.
-    package var searchBatch = 128
+    package var searchBatchSize = 128
 
     public init() {}
 }

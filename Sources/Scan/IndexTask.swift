@@ -5,37 +5,37 @@ package import GrepvineStorage
 /// A request to build the trigram index of one segment. The task is immutable, so any thread may
 /// run it.
 package struct IndexTask: Sendable {
-    let order: IndexingOrder
-    let unitSize: Int
+    let order: SegmentIndexingJob
+    let blockSize: Int
 
-    package init(order: IndexingOrder, unitSize: Int) {
+    package init(order: SegmentIndexingJob, blockSize: Int) {
         self.order = order
-        self.unitSize = unitSize
+        self.blockSize = blockSize
     }
 
     /// Builds the index by reading the entire segment, at about 150 MB/s, unless `shouldStop`
     /// cancels it. The index is stored in a file if `directory` is given.
     package func run(
-        in workspace: IndexWorkspace = IndexWorkspace(), directory: String? = nil,
-        isOver: () -> Bool = { false }
+        in buffers: IndexBuildBuffers = IndexBuildBuffers(), directory: String? = nil,
+        shouldStop: () -> Bool = { false }
     ) -> IndexReport {
         let segment = order.snapshot
-        var builder = SegmentIndexBuilder(segment.bytes, unitSize: unitSize, in: workspace)
+        var builder = SegmentIndexBuilder(segment.bytes, blockSize: blockSize, in: buffers)
         var offset = 0
-        var nextLook = Self.stride
+        var nextCheck = Self.checkInterval
         while offset < segment.tail {
-            if offset >= nextLook {
-                if isOver() { return refusal }
-                nextLook = offset + Self.stride
+            if offset >= nextCheck {
+                if shouldStop() { return failureReport }
+                nextCheck = offset + Self.checkInterval
             }
             let record = segment.record(at: offset)
-            guard segment.isTrusted(record) else {
-                return IndexReport(order: order, index: nil, damaged: segment.serial)
+            guard segment.isIntact(record) else {
+                return IndexReport(order: order, index: nil, corruptSegment: segment.serial)
             }
-            let key = offset + RecordLayout.header
+            let key = offset + RecordLayout.headerSize
             let value = offset + record.valueStart
             if record.isTombstone || segment.isDead(at: offset) {
-                builder.pass(record: offset)
+                builder.skip(record: offset)
             } else {
                 builder.add(
                     record: offset, key: key..<value, value: value..<value + record.valueLength)
@@ -49,19 +49,19 @@ package struct IndexTask: Sendable {
     }
 
     /// The number of bytes indexed between calls to `shouldStop`.
-    private static let stride = 256 << 10
+    private static let checkInterval = 256 << 10
 
     /// The report for a task that could not be started or did not finish.
-    package var refusal: IndexReport { IndexReport(order: order, index: nil) }
+    package var failureReport: IndexReport { IndexReport(order: order, index: nil) }
 }
 
 /// The result of an `IndexTask`. `index` is nil if the task could not be run, was cancelled, ran
 /// out of memory or found corruption.
 package struct IndexReport: Sendable {
-    package let order: IndexingOrder
+    package let order: SegmentIndexingJob
     package let index: SearchIndex?
     /// The serial number of the segment, if it is corrupt on disk.
-    package var damaged: UInt64?
+    package var corruptSegment: UInt64?
 }
 
 extension SegmentIndex {
@@ -69,9 +69,9 @@ extension SegmentIndex {
     init?(_ index: SearchIndex) {
         guard index.partCount == SegmentIndexParts.count else { return nil }
         self.init(
-            facts: ByteSection(index.part(0)), units: ByteSection(index.part(1)),
-            documents: ByteSection(index.part(2)), dictionary: ByteSection(index.part(3)),
-            postings: ByteSection(index.part(4)))
+            header: IndexSection(index.part(0)), blockCount: IndexSection(index.part(1)),
+            documentCount: IndexSection(index.part(2)), dictionary: IndexSection(index.part(3)),
+            postings: IndexSection(index.part(4)))
         guard segmentBytes == index.covered else { return nil }
     }
 }

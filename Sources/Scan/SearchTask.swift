@@ -15,14 +15,14 @@ package struct SearchTask: Sendable {
     package let time: WallTime
     package let snapshot: [SegmentSnapshot]
     /// The time after which the search is abandoned.
-    package let budget: Duration
+    package let timeout: Duration
     /// The maximum number of bytes to scan (G3), or nil for no limit.
-    package var mostBytes: Int?
+    package var maxBytes: Int?
 
     package init(
         id: UInt64, query: GrepQuery, partitions: PartitionSet, after: Key? = nil,
         position: GrepPosition? = nil, time: WallTime, snapshot: [SegmentSnapshot],
-        budget: Duration, mostBytes: Int? = nil, batchDocuments: Int = 256
+        timeout: Duration, maxBytes: Int? = nil, maxBatchDocuments: Int = 256
     ) {
         self.id = id
         self.query = query
@@ -31,47 +31,47 @@ package struct SearchTask: Sendable {
         self.position = position
         self.time = time
         self.snapshot = snapshot
-        self.budget = budget
-        self.mostBytes = mostBytes
-        self.batchDocuments = batchDocuments
+        self.timeout = timeout
+        self.maxBytes = maxBytes
+        self.maxBatchDocuments = maxBatchDocuments
     }
 
     /// The maximum number of documents in one batch.
-    package var batchDocuments = 256
+    package var maxBatchDocuments = 256
 
     /// Returns whether both tasks read the same records.
-    func seesTheSame(as other: SearchTask) -> Bool {
+    func hasSameSnapshot(as other: SearchTask) -> Bool {
         snapshot.count == other.snapshot.count
-            && zip(snapshot, other.snapshot).allSatisfy { $0.holdsTheSame(as: $1) }
+            && zip(snapshot, other.snapshot).allSatisfy { $0.hasSameRecords(as: $1) }
     }
 }
 
 /// The status of a search after a batch: still in progress, or the reason it ended.
 package enum SearchState: UInt8, Sendable {
-    case goesOn = 0
+    case inProgress = 0
     /// The search covered all requested data.
-    case whole = 1
+    case complete = 1
     /// The deadline passed before the search finished.
-    case deadline = 2
+    case timedOut = 2
     /// The search scanned its maximum number of bytes.
-    case bytes = 3
+    case byteLimitReached = 3
     /// The owner does not know this search or cannot run it. The coordinator should try another
     /// owner.
-    case unknown = 4
+    case unavailable = 4
     /// The owner accepts no more searches at present and searched nothing. The coordinator should
     /// try another owner.
     case overloaded = 5
 
-    package var isLast: Bool { self != .goesOn }
-    package var isRefusal: Bool { self == .unknown || self == .overloaded }
+    package var isFinal: Bool { self != .inProgress }
+    package var isRejection: Bool { self == .unavailable || self == .overloaded }
 
     /// The reason that this state makes a grep result incomplete, or nil if it does not.
-    package var reason: GrepSummary.Reason? {
+    package var reason: GrepSummary.IncompleteReason? {
         switch self {
-        case .goesOn, .whole: nil
-        case .deadline: .deadline
-        case .bytes: .bytes
-        case .unknown: .unreachable
+        case .inProgress, .complete: nil
+        case .timedOut: .deadline
+        case .byteLimitReached: .bytes
+        case .unavailable: .unreachable
         case .overloaded: .overloaded
         }
     }
@@ -83,16 +83,17 @@ package struct SearchReport: Sendable {
     package var hits: [DocumentHit]
     package var state: SearchState
     /// Work statistics. Set only in the final report.
-    package var work = SearchWork()
+    package var work = SearchStats()
     /// The serial number of a segment that the search found corrupt on disk.
-    package var damaged: UInt64?
+    package var corruptSegment: UInt64?
     /// Whether another search, whose scan this one shared, did most of `work`.
     package var isShared = false
     /// Whether the search was cancelled. `work` then covers the time up to the cancellation.
     package var isCancelled = false
 
     /// Returns the report for a search that this node cannot run.
-    package static func refusal(_ id: UInt64, _ state: SearchState = .overloaded) -> SearchReport {
+    package static func rejection(_ id: UInt64, _ state: SearchState = .overloaded) -> SearchReport
+    {
         SearchReport(id: id, state: state)
     }
 

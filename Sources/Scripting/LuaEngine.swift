@@ -14,10 +14,10 @@ extension NodeScriptEngine {
 struct LuaEngine: ScriptEngine {
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in space: inout Workspace, assuming assume: ScriptAssumption?
-    ) -> OperationReply {
-        ScriptRun.run(script, keys: keys, arguments: arguments, in: &space, assuming: assume)
+        in context: inout TransactionContext, assuming assume: ScriptAssumption?
+    ) -> CommandReply {
+        LuaScriptRun.run(script, keys: keys, arguments: arguments, in: &context, assuming: assume)
     }
 
-    func compileError(in script: [UInt8]) -> String? { ScriptRun.fault(in: script) }
+    func compileError(in script: [UInt8]) -> String? { LuaScriptRun.compileError(in: script) }
 }

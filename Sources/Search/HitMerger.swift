@@ -29,7 +29,7 @@ package struct HitMerger: Sendable {
     }
 
     /// The unfinished sources that have no buffered hits.
-    package var wants: [Int] {
+    package var drainedSources: [Int] {
         sources.indices.filter { sources[$0].isEmpty && !sources[$0].isFinished }
     }
 
@@ -40,22 +40,22 @@ package struct HitMerger: Sendable {
 
     /// Returns whether hits of this source are buffered because another source might deliver an
     /// earlier key.
-    package func isHolding(_ source: Int) -> Bool { !sources[source].isEmpty }
+    package func hasBufferedHits(_ source: Int) -> Bool { !sources[source].isEmpty }
 
     /// The number of hits buffered because another source might deliver an earlier key.
-    package var buffered: Int { sources.reduce(0) { $0 + $1.hits.count - $1.next } }
+    package var bufferedCount: Int { sources.reduce(0) { $0 + $1.hits.count - $1.next } }
 
     /// Adds a batch, whose keys must ascend and follow the source's earlier keys. Out-of-order hits
     /// are dropped, because they come from a peer and the stream guarantees order.
     package mutating func append(_ hits: [DocumentHit], from source: Int) {
         guard !sources[source].isFinished else { return }
-        var kept = Array(sources[source].hits[sources[source].next...])
+        var remaining = Array(sources[source].hits[sources[source].next...])
         var last = sources[source].last
         for hit in hits where last.map({ $0 < hit.key }) ?? true {
-            kept.append(hit)
+            remaining.append(hit)
             last = hit.key
         }
-        sources[source].hits = kept
+        sources[source].hits = remaining
         sources[source].next = 0
         sources[source].last = last
     }
@@ -64,7 +64,7 @@ package struct HitMerger: Sendable {
     package mutating func finish(_ source: Int) { sources[source].isFinished = true }
 
     /// Discards the buffered hits of a finished source.
-    package mutating func drop(_ source: Int) {
+    package mutating func discardBuffered(_ source: Int) {
         (sources[source].hits, sources[source].next) = ([], 0)
     }
 
@@ -84,7 +84,7 @@ package struct HitMerger: Sendable {
     private var firstSource: Int? {
         var first: Int?
         for index in sources.indices where !sources[index].isEmpty {
-            if let known = first, key(of: known) <= key(of: index) { continue }
+            if let lowest = first, key(of: lowest) <= key(of: index) { continue }
             first = index
         }
         return first

@@ -9,45 +9,45 @@ struct LineCollector {
     /// The total number of matches in the hit lines.
     private(set) var matches = 0
     /// The number of after-context lines still to be added for the last hit.
-    private(set) var owed = 0
+    private(set) var pendingContext = 0
     private let query: GrepQuery
-    private var hitLines: HitLines
+    private var hitLines: HitLineIterator
     /// The offset of the first line not yet collected or skipped. `lineNumber` is that line's
     /// 1-based number.
     private var index = 0
-    private var number = 1
+    private var lineNumber = 1
     /// The number of the last line that earlier pages returned, not counting its after-context.
-    private let returned: Int
+    private let resumeLine: Int
     /// The end offset of the after-context that earlier pages returned.
-    private var shown = 0
+    private var shownContextEnd = 0
 
-    init(_ query: GrepQuery, behind position: GrepPosition? = nil) {
+    init(_ query: GrepQuery, after position: GrepPosition? = nil) {
         self.query = query
-        hitLines = HitLines(isInverted: query.options.inverted)
-        returned = position?.line ?? 0
+        hitLines = HitLineIterator(isInverted: query.options.inverted)
+        resumeLine = position?.line ?? 0
     }
 
     mutating func collect(
         _ bytes: UnsafeRawBufferPointer, upTo limit: Int, _ finder: inout LineFinder
     ) {
-        if returned > 0, index == 0 { unsafe passReturned(in: bytes) }
+        if resumeLine > 0, index == 0 { unsafe skipReturnedLines(in: bytes) }
         let start = index
         while hits < limit, let line = unsafe hitLines.next(in: bytes, &finder) {
             if line.lowerBound < start { continue }
-            while owed > 0, index < line.lowerBound {
+            while pendingContext > 0, index < line.lowerBound {
                 unsafe addContext(of: bytes, &finder)
-                owed -= 1
+                pendingContext -= 1
             }
             unsafe skip(to: contextStart(of: line.lowerBound, in: bytes), in: bytes)
             while index < line.lowerBound { unsafe addContext(of: bytes, &finder) }
             unsafe add(line, of: bytes, isMatch: true, &finder)
             hits += 1
             matches += lines[lines.count - 1].matches.count
-            owed = query.after
+            pendingContext = query.contextAfter
         }
-        while owed > 0, index < bytes.count {
+        while pendingContext > 0, index < bytes.count {
             unsafe addTrailing(of: bytes, isPastLimit: hits == limit, &finder)
-            owed -= 1
+            pendingContext -= 1
         }
     }
 
@@ -59,17 +59,17 @@ struct LineCollector {
 
     /// Skips the lines that earlier pages returned. The after-context of the last one is not
     /// repeated.
-    private mutating func passReturned(in bytes: UnsafeRawBufferPointer) {
-        func behind(_ lines: Int, from start: Int) -> Int {
-            var place = start
-            for _ in 0..<lines where place < bytes.count {
-                place = unsafe min(bytes.lineFeed(from: place, to: bytes.count) + 1, bytes.count)
+    private mutating func skipReturnedLines(in bytes: UnsafeRawBufferPointer) {
+        func skipLines(_ lines: Int, from start: Int) -> Int {
+            var offset = start
+            for _ in 0..<lines where offset < bytes.count {
+                offset = unsafe min(bytes.lineFeed(from: offset, to: bytes.count) + 1, bytes.count)
             }
-            return place
+            return offset
         }
-        index = behind(returned, from: 0)
-        number = returned + 1
-        shown = behind(query.after, from: index)
+        index = skipLines(resumeLine, from: 0)
+        lineNumber = resumeLine + 1
+        shownContextEnd = skipLines(query.contextAfter, from: index)
     }
 
     /// Adds one line of after-context. Once the hit limit is reached, a matching context line is
@@ -102,10 +102,10 @@ struct LineCollector {
             ? [] : finder.spans(in: bytes, from: line.lowerBound, to: line.upperBound)
         lines.append(
             DocumentHit.Line(
-                number: number, offset: line.lowerBound,
+                number: lineNumber, offset: line.lowerBound,
                 text: unsafe Array(UnsafeRawBufferPointer(rebasing: bytes[line])),
                 isMatch: isMatch, matches: matches, hasLineFeed: line.upperBound < bytes.count))
-        number += 1
+        lineNumber += 1
         index = min(line.upperBound + 1, bytes.count)
     }
 
@@ -113,8 +113,8 @@ struct LineCollector {
     /// returned.
     private func contextStart(of line: Int, in bytes: UnsafeRawBufferPointer) -> Int {
         var start = line
-        var wanted = query.before
-        let first = max(index, shown)
+        var wanted = query.contextBefore
+        let first = max(index, shownContextEnd)
         while wanted > 0, start > first {
             start = unsafe bytes.lineStart(of: start - 1, from: first)
             wanted -= 1
@@ -124,7 +124,7 @@ struct LineCollector {
 
     private mutating func skip(to start: Int, in bytes: UnsafeRawBufferPointer) {
         guard start > index else { return }
-        number += unsafe bytes.lineFeeds(from: index, to: start)
+        lineNumber += unsafe bytes.lineFeeds(from: index, to: start)
         index = start
     }
 }

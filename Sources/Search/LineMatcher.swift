@@ -28,9 +28,9 @@ package struct LineMatcher: Sendable {
 
     /// A callback that is polled periodically, also within a document, and returns true to stop the
     /// search. The caller must reset it to nil before its own call returns.
-    package var isOver: (() -> Bool)? {
-        get { finder.isOver }
-        set { finder.isOver = newValue }
+    package var shouldStop: (() -> Bool)? {
+        get { finder.shouldStop }
+        set { finder.shouldStop = newValue }
     }
 
     /// Whether `shouldStop` returned true. The results for the last document are then incomplete
@@ -46,7 +46,7 @@ package struct LineMatcher: Sendable {
     /// Returns the hits of one document in the query's output mode, or nil if there are none after
     /// `position`.
     package mutating func search(
-        _ document: RawSpan, key: Key, version: Version, behind position: GrepPosition? = nil
+        _ document: RawSpan, key: Key, version: Version, after position: GrepPosition? = nil
     ) -> DocumentHit? {
         self.position = position?.key == key ? position : nil
         defer { self.position = nil }
@@ -59,10 +59,10 @@ package struct LineMatcher: Sendable {
     var work: LineFinder.Work { finder.work }
 
     /// The maximum number of hit lines to find in one document.
-    var mostHits: Int {
+    var maxHits: Int {
         switch query.output {
         case .keys, .keysWithoutMatch: min(1, query.limitPerDocument ?? 1)
-        case .counts, .matchCounts: query.limitPerDocument ?? .max
+        case .lineCounts, .matchCounts: query.limitPerDocument ?? .max
         case .lines:
             // Find one hit more than the page limit, because the reply says whether more hits
             // exist.
@@ -74,16 +74,16 @@ package struct LineMatcher: Sendable {
 
     private mutating func hasMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let isHit = unsafe hasHit(bytes) != (query.output == .keysWithoutMatch)
-        if query.binary == .isText || (query.binary == .isSkipped && !isHit) { return isHit }
-        guard unsafe BinaryWindow.firstNUL(in: bytes) != nil else { return isHit }
+        if query.binary == .text || (query.binary == .skip && !isHit) { return isHit }
+        guard unsafe BinaryCutoff.firstNUL(in: bytes) != nil else { return isHit }
         return unsafe search(bytes, key: Key([]), version: .zero) != nil
     }
 
     mutating func hasHit(_ bytes: UnsafeRawBufferPointer) -> Bool {
         // An inverted pattern that matches every line has no hits. Key listings use this to avoid
         // reading values.
-        if query.options.inverted, case .everyLine = finder.plan { return false }
-        var lines = HitLines(isInverted: query.options.inverted)
+        if query.options.inverted, case .everyLine = finder.strategy { return false }
+        var lines = HitLineIterator(isInverted: query.options.inverted)
         return unsafe lines.next(in: bytes, &finder) != nil
     }
 
@@ -92,9 +92,9 @@ package struct LineMatcher: Sendable {
     ) -> DocumentHit? {
         var hit = DocumentHit(key: key, version: version, matchingLines: 0)
         switch query.binary {
-        case .isText: _ = unsafe find(in: bytes, &hit)
-        case .isSkipped: unsafe findUpToNUL(in: bytes, &hit)
-        case .isReported, .endsLines: unsafe findAroundNUL(in: bytes, &hit)
+        case .text: _ = unsafe find(in: bytes, &hit)
+        case .skip: unsafe findUpToNUL(in: bytes, &hit)
+        case .report, .splitAtNUL: unsafe findAroundNUL(in: bytes, &hit)
         }
         if position != nil, query.output == .lines, hit.lines.isEmpty { return nil }
         return hit.matchingLines > 0 ? hit : nil
@@ -107,31 +107,31 @@ package struct LineMatcher: Sendable {
     ) -> Bool {
         switch query.output {
         case .lines:
-            var collector = LineCollector(query, behind: position)
-            unsafe collector.collect(bytes, upTo: mostHits, &finder)
+            var collector = LineCollector(query, after: position)
+            unsafe collector.collect(bytes, upTo: maxHits, &finder)
             hit.matchingLines = collector.hits
             hit.matches = collector.matches
             hit.lines = collector.lines
-            return collector.hits < mostHits || collector.owed > 0
+            return collector.hits < maxHits || collector.pendingContext > 0
         case .matchCounts: unsafe countMatches(in: bytes, &hit)
-        case .counts, .keys: hit.matchingLines = unsafe hits(in: bytes, upTo: mostHits)
+        case .lineCounts, .keys: hit.matchingLines = unsafe hits(in: bytes, upTo: maxHits)
         case .keysWithoutMatch:
             hit.matchingLines = unsafe hasHit(bytes) ? 0 : 1
             return true
         }
-        return hit.matchingLines < mostHits
+        return hit.matchingLines < maxHits
     }
 
     private mutating func hits(in bytes: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
-        var lines = HitLines(isInverted: query.options.inverted)
+        var lines = HitLineIterator(isInverted: query.options.inverted)
         return unsafe lines.count(in: bytes, upTo: limit, &finder)
     }
 
     private mutating func countMatches(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
-        var lines = HitLines(isInverted: query.options.inverted)
-        while hit.matchingLines < mostHits, let line = unsafe lines.next(in: bytes, &finder) {
+        var lines = HitLineIterator(isInverted: query.options.inverted)
+        while hit.matchingLines < maxHits, let line = unsafe lines.next(in: bytes, &finder) {
             hit.matchingLines += 1
             if query.options.inverted {
                 hit.matches += 1
@@ -153,14 +153,14 @@ extension LineMatcher {
     ) {
         // Most documents do not match, so check that before scanning for a NUL byte.
         if query.output != .keysWithoutMatch, unsafe !hasHit(bytes) { return }
-        guard let offset = unsafe BinaryWindow.firstNUL(in: bytes) else {
+        guard let offset = unsafe BinaryCutoff.firstNUL(in: bytes) else {
             _ = unsafe find(in: bytes, &hit)
             return
         }
-        let window = unsafe window(of: offset, in: bytes)
-        let isSeen = unsafe find(
-            in: UnsafeRawBufferPointer(rebasing: bytes[..<window.start]), &hit)
-        guard isSeen else { return }
+        let cutoff = unsafe cutoff(of: offset, in: bytes)
+        let reachedEnd = unsafe find(
+            in: UnsafeRawBufferPointer(rebasing: bytes[..<cutoff.searchedEnd]), &hit)
+        guard reachedEnd else { return }
         hit.binaryOffset = offset
         if query.output != .lines { hit.matchingLines = 0 }
     }
@@ -169,21 +169,21 @@ extension LineMatcher {
     private mutating func findAroundNUL(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
-        guard let offset = unsafe BinaryWindow.firstNUL(in: bytes) else {
+        guard let offset = unsafe BinaryCutoff.firstNUL(in: bytes) else {
             _ = unsafe find(in: bytes, &hit)
             return
         }
         let lines = unsafe bytes.map { $0 == 0 ? 10 : $0 }
         unsafe lines.withUnsafeBytes { lines in
-            guard query.output == .lines, query.binary == .isReported else {
+            guard query.output == .lines, query.binary == .report else {
                 if unsafe find(in: lines, &hit) { hit.binaryOffset = offset }
                 return
             }
-            let window = unsafe window(of: offset, in: bytes)
-            let isSeen = unsafe find(
-                in: UnsafeRawBufferPointer(rebasing: lines[..<window.start]), &hit)
-            guard isSeen else { return }
-            let rest = unsafe UnsafeRawBufferPointer(rebasing: lines[window.start...])
+            let cutoff = unsafe cutoff(of: offset, in: bytes)
+            let reachedEnd = unsafe find(
+                in: UnsafeRawBufferPointer(rebasing: lines[..<cutoff.searchedEnd]), &hit)
+            guard reachedEnd else { return }
+            let rest = unsafe UnsafeRawBufferPointer(rebasing: lines[cutoff.searchedEnd...])
             if hit.matchingLines == 0, unsafe hasHit(rest) { hit.matchingLines = 1 }
             hit.binaryOffset = offset
         }
@@ -191,15 +191,15 @@ extension LineMatcher {
 
     /// Returns the cutoff for the NUL byte at `offset`. With context lines, the bytes that ripgrep
     /// retains between reads depend on which lines it printed.
-    mutating func window(
+    mutating func cutoff(
         of offset: Int, in bytes: UnsafeRawBufferPointer
-    ) -> BinaryWindow {
-        let context = query.output == .lines ? max(query.before, query.after) : 0
-        guard context > 0 else { return unsafe BinaryWindow(of: offset, in: bytes) }
+    ) -> BinaryCutoff {
+        let context = query.output == .lines ? max(query.contextBefore, query.contextAfter) : 0
+        guard context > 0 else { return unsafe BinaryCutoff(of: offset, in: bytes) }
         var collector = LineCollector(query)
         unsafe collector.collect(
-            UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: mostHits, &finder)
-        return unsafe BinaryWindow(
+            UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
+        return unsafe BinaryCutoff(
             of: offset, in: bytes, context: context,
             visited: collector.lines.map { $0.offset + $0.text.count + 1 })
     }

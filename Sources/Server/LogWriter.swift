@@ -22,7 +22,7 @@ package struct LogWriter: Sendable {
     }
 
     /// `PIPE_BUF`, in bytes. A longer write to a pipe is not atomic and could block.
-    private static let longestLine = 4096
+    private static let maxLineLength = 4096
 
     private let descriptor: Int32
     private let format: Format
@@ -52,19 +52,19 @@ package struct LogWriter: Sendable {
 
     /// Returns whether events of this level are logged. Check this before building an expensive
     /// event.
-    package func writes(_ level: LogEvent.Level) -> Bool { level >= minimum }
+    package func isEnabled(_ level: LogEvent.Level) -> Bool { level >= minimum }
 
     package mutating func write(_ event: LogEvent, at time: WallTime) {
-        guard writes(event.level) else { return }
+        guard isEnabled(event.level) else { return }
         if let handler { return handler(NodeLogEvent(event, node: node, at: time)) }
         guard isWritable else {
             dropped += 1
             return
         }
         if dropped > 0 {
-            let note = LogEvent(.warning, "log-lines-dropped", ["count": .integer(dropped)])
+            let warning = LogEvent(.warning, "log-lines-dropped", ["count": .integer(dropped)])
             dropped = 0
-            emit(note, at: time)
+            emit(warning, at: time)
         }
         emit(event, at: time)
     }
@@ -78,17 +78,17 @@ package struct LogWriter: Sendable {
         var line =
             switch format {
             case .text: LogLine.text(event, node: node, at: time)
-            case .json: LogLine.json(event, node: node, at: time, limit: Self.longestLine - 1)
+            case .json: LogLine.json(event, node: node, at: time, limit: Self.maxLineLength - 1)
             }
-        if line.count >= Self.longestLine {
-            line.removeLast(line.count - Self.longestLine + 1)
+        if line.count >= Self.maxLineLength {
+            line.removeLast(line.count - Self.maxLineLength + 1)
         }
         line.append(UInt8(ascii: "\n"))
         // A failed write is ignored, because there is nowhere to report it.
-        _ = line.withUnsafeBytes { Self.put(descriptor, $0) }
+        _ = line.withUnsafeBytes { Self.writeBytes(descriptor, $0) }
     }
 
-    private static func put(_ descriptor: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
+    private static func writeBytes(_ descriptor: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
         #if canImport(Darwin)
             Darwin.write(descriptor, bytes.baseAddress, bytes.count)
         #else

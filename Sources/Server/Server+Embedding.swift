@@ -40,7 +40,9 @@ extension Server {
     /// - Throws: `cancelled` if the task is cancelled first, or `notReady` if the node stops first.
     public func whenReady() async throws(GrepvineFailure) {
         while !isReady {
-            if lifecycle.isOver { throw Failure(.notReady, "the node stopped before it was ready") }
+            if lifecycle.hasStopped {
+                throw Failure(.notReady, "the node stopped before it was ready")
+            }
             do {
                 try await Task.sleep(for: .milliseconds(10))
             } catch {
@@ -90,32 +92,32 @@ extension ServerConfiguration {
             // With port 0, several nodes on one host would get the same name, so use a random
             // suffix.
             let port = port == 0 ? NodeID.random().short : "\(port)"
-            named.node.name = HostName.withPort(port, of: HostName.own)
+            named.node.name = HostName.withPort(port, of: HostName.current)
             named.isNamedByHost = self.port != 0
         }
-        if node.host.isEmpty { named.node.host = HostName.own }
+        if node.host.isEmpty { named.node.host = HostName.current }
         return named
     }
 }
 
 /// A server's started, ready and stopped flags, readable from any thread.
-final class Lifecycle: Sendable {
-    private let hasBegun = Atomic(false)
+final class ServerLifecycle: Sendable {
+    private let hasStarted = Atomic(false)
     private let ready = Atomic(false)
-    private let over = Atomic(false)
+    private let stopped = Atomic(false)
 
     /// Marks the server as started. Returns true only for the first call.
     func begin() -> Bool {
-        !hasBegun.exchange(true, ordering: .acquiringAndReleasing)
+        !hasStarted.exchange(true, ordering: .acquiringAndReleasing)
     }
 
     var isReady: Bool { ready.load(ordering: .acquiring) }
-    var isOver: Bool { over.load(ordering: .acquiring) }
+    var hasStopped: Bool { stopped.load(ordering: .acquiring) }
 
-    func note(isReady: Bool) { ready.store(isReady, ordering: .releasing) }
+    func update(isReady: Bool) { ready.store(isReady, ordering: .releasing) }
 
     func end() {
         ready.store(false, ordering: .releasing)
-        over.store(true, ordering: .releasing)
+        stopped.store(true, ordering: .releasing)
     }
 }

@@ -5,10 +5,10 @@ import GrepvineEngine
 extension Server {
     /// Warns if the node's name differs from its persisted one. For a node with seeds, also warns
     /// about a name derived from the host name and about an unreachable address.
-    func warnOfIdentity(isRemembered: Bool) {
+    func warnAboutIdentity(isPersistedMember: Bool) {
         let known = node.context.topology?.members.first { $0.id == node.id }?.name
         if let known, known != configuration.node.name {
-            note(
+            logEvent(
                 LogEvent(
                     .warning, "name-changed",
                     [
@@ -20,8 +20,8 @@ extension Server {
                     ]))
         }
         guard !configuration.node.seeds.isEmpty else { return }
-        if configuration.isNamedByHost, !isRemembered {
-            note(
+        if configuration.isNamedByHost, !isPersistedMember {
+            logEvent(
                 LogEvent(
                     .warning, "name-from-host",
                     [
@@ -31,9 +31,9 @@ extension Server {
                                 + " that the name survives a change of host name"),
                     ]))
         }
-        let elsewhere = configuration.node.seeds.filter { !$0.isLoopback }
-        if address.isLoopback, let seed = elsewhere.first {
-            note(
+        let remoteSeeds = configuration.node.seeds.filter { !$0.isLoopback }
+        if address.isLoopback, let seed = remoteSeeds.first {
+            logEvent(
                 LogEvent(
                     .warning, "address-unreachable",
                     [

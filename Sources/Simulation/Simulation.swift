@@ -23,7 +23,7 @@ package struct SimulationReport: Sendable {
     package let succeeded: Int
     package let greps: Int
     /// Number of complete greps that were also checked as reads.
-    package let wholeReads: Int
+    package let checkedGreps: Int
     /// Number of committed multi-key transactions.
     package let transfers: Int
     /// Number of jobs that clients dequeued.
@@ -42,22 +42,22 @@ package enum Simulation {
     package static func run(
         seed: UInt64, options: SimulationOptions = SimulationOptions()
     ) -> SimulationReport {
-        let simulator = Simulator(Plan(seed: seed), options: options)
+        let simulator = Simulator(SimulationPlan(seed: seed), options: options)
         simulator.runAll()
         var faults: [String: Int] = [:]
-        for (fault, count) in simulator.counts { faults[fault.rawValue] = count }
+        for (fault, count) in simulator.faultCounts { faults[fault.rawValue] = count }
         faults["blackout"] = simulator.blackouts
         faults["lost message"] = simulator.network.lost
         faults["duplicated message"] = simulator.network.duplicated
         faults["evicted value"] = simulator.evictions
-        faults["spilled value"] = simulator.coolings
+        faults["spilled value"] = simulator.spills
         return SimulationReport(
-            seed: seed, violations: simulator.checker.violations + simulator.complaints,
+            seed: seed, violations: simulator.checker.violations + simulator.violations,
             traceHash: simulator.trace.hash, nodes: simulator.plan.nodes,
-            calls: simulator.checker.ended, succeeded: simulator.checker.succeeded,
-            greps: simulator.greps, wholeReads: simulator.wholeReads,
-            transfers: simulator.ledger.history.transferred,
-            jobs: simulator.ledger.jobs.passed, retries: simulator.retries,
+            calls: simulator.checker.completed, succeeded: simulator.checker.succeeded,
+            greps: simulator.greps, checkedGreps: simulator.checkedGreps,
+            transfers: simulator.ledger.history.transferCount,
+            jobs: simulator.ledger.jobs.dequeuedCount, retries: simulator.retries,
             faults: faults, steps: simulator.steps,
             virtualTime: .nanoseconds(simulator.now), trace: simulator.trace.lines)
     }
@@ -75,27 +75,28 @@ extension Simulator {
             simulator.machines.contains { $0.process?.node.topology != nil }
         }
         if !plan.formsUnderFaults {
-            wait(until: "all nodes to join", atMost: 30) { $0.unrest() == nil }
+            wait(until: "all nodes to join", atMost: 30) { $0.quiescenceBlocker() == nil }
             beginFaults()
         }
         beginClients()
-        run(until: now + plan.faultyTime.wholeNanoseconds)
+        run(until: now + plan.faultPhaseDuration.wholeNanoseconds)
         endFaults()
         // The workload continues briefly while the cluster heals.
         run(until: now + Self.second)
-        areClientsOn = false
+        areClientsEnabled = false
         run(until: now + 3 * Self.second)
-        wait(until: "the cluster to converge", atMost: 60) { $0.unrest() == nil }
-        finalReads()
+        wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
+        runFinalReads()
     }
 
     /// Runs until the condition is true. A timeout is reported as a liveness violation.
-    private func wait(until what: String, atMost seconds: Int64, _ holds: (Simulator) -> Bool) {
+    private func wait(until goal: String, atMost seconds: Int64, _ condition: (Simulator) -> Bool) {
         let end = now + seconds * Self.second
-        while !holds(self) {
+        while !condition(self) {
             guard now < end else {
-                return complaints.append(
-                    "timed out after \(seconds) s waiting for \(what): \(unrest() ?? "")")
+                return violations.append(
+                    "timed out after \(seconds) s waiting for \(goal): \(quiescenceBlocker() ?? "")"
+                )
             }
             run(until: now + Self.second / 4)
         }

@@ -8,7 +8,7 @@ package enum MergeOutcome: Hashable, Sendable {
     case identical
     /// The same version is already stored with a different value, so a writer has reused a version
     /// (V2).
-    case differing
+    case conflictingValue
     /// The record was not stored, because the stored version is higher than the record's or the
     /// expected one.
     case superseded(Version)

@@ -28,19 +28,19 @@ extension RecordStore {
         isCopy: Bool = false
     ) -> MergeOutcome {
         var source = RecordWriter.Source(record)
-        if !record.isHead { source.stored = record.start }
+        if !record.isStub { source.stored = record.start }
         return merge(source, hash, expected, isCopy: isCopy)
     }
 
     private mutating func merge(
         _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: Version?, isCopy: Bool
     ) -> MergeOutcome {
-        if configuration.decides { evictInProportion(to: source.size) }
+        if configuration.evictsOrSpills { evictInProportion(to: source.size) }
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let version = stored?.version {
             if version == source.version {
-                if stored.map(source.isSameValue(as:)) == false { return .differing }
+                if stored.map(source.isSameValue(as:)) == false { return .conflictingValue }
                 // The stored tombstone may be a copy that is older than an eviction. It is held
                 // only for the other owners and must not count as an ack for its writer.
                 if source.kind == .tombstone,
@@ -53,43 +53,45 @@ extension RecordStore {
             if version > source.version { return .superseded(version) }
             if let expected, version > expected { return .superseded(version) }
         }
-        let mayBeOld = !evictor.memory.isEmpty && (stored?.isTombstone ?? true)
-        if mayBeOld, let limit = evictionLimit(source, hash, isCopy: isCopy) {
+        let mayHaveBeenEvicted = !evictor.history.isEmpty && (stored?.isTombstone ?? true)
+        if mayHaveBeenEvicted, let limit = evictionLimit(source, hash, isCopy: isCopy) {
             return .evicted(limit)
         }
-        if keyEvents.wanted > .none, !isCopy { noteEvents(of: source, instead: stored) }
+        if keyspaceEvents.filter > .none, !isCopy {
+            recordKeyspaceEvents(of: source, replacing: stored)
+        }
         let size = source.size
         if let slot, let stored, overwrite(slot, stored, with: source, size) {
-            if mayBeOld, source.kind == .value { forgetEviction(of: source.key, hash) }
-            expiryWalk.appended += size
+            if mayHaveBeenEvicted, source.kind == .value { clearEviction(of: source.key, hash) }
+            expiryScan.appended += size
             return .accepted
         }
-        guard hasRoom(for: source, size, instead: stored) else { return .overloaded }
+        guard checkCapacity(for: source, size, replacing: stored) else { return .overloaded }
         guard let address = segments.append(size) else { return .overloaded }
         RecordWriter.write(source, at: segments.bases.pointer(address))
-        count(source, instead: stored)
+        addToCounters(source, replacing: stored)
         if let slot, let stored {
-            past.note(stored.version)
+            versionHistory.insert(stored.version)
             replace(slot, stored, by: address)
         } else {
             index.insert(hash, address, segments.bases)
         }
-        if mayBeOld, source.kind == .value {
-            forgetEviction(of: source.key, hash)
+        if mayHaveBeenEvicted, source.kind == .value {
+            clearEviction(of: source.key, hash)
         }
-        expiryWalk.appended += size
-        cleanInProportion(to: size)
+        expiryScan.appended += size
+        compactInProportion(to: size)
         return .accepted
     }
 
     /// Returns whether the record fits under the memory limit. If not, counts the rejection and
     /// compacts so that the next merge may succeed.
-    private mutating func hasRoom(
-        for source: RecordWriter.Source, _ size: Int, instead stored: RecordView?
+    private mutating func checkCapacity(
+        for source: RecordWriter.Source, _ size: Int, replacing stored: RecordView?
     ) -> Bool {
-        if admits(size, instead: stored, isTombstone: source.kind == .tombstone) { return true }
-        cleanUnderPressure(for: size)
-        refusals += 1
+        if admits(size, replacing: stored, isTombstone: source.kind == .tombstone) { return true }
+        compactUnderPressure(for: size)
+        rejectedMerges += 1
         return false
     }
 
@@ -103,13 +105,13 @@ extension RecordStore {
         let address = RecordAddress(slot: slot.pointee)
         let record = segments.bases.record(address)
         guard record.version == version else { return false }
-        past.note(version)
+        versionHistory.insert(version)
         partitions[hash.tableNumber].digest.remove(key: key.bytes, version: version)
-        uncount(record, hash.tableNumber)
+        removeFromCounters(record, hash.tableNumber)
         index.remove(slot, hash)
         let size = record.footprint
-        giveUp(record, at: address)
-        cleanInProportion(to: size)
+        retire(record, at: address)
+        compactInProportion(to: size)
         return true
     }
 
@@ -119,17 +121,17 @@ extension RecordStore {
     ) {
         let old = RecordAddress(slot: slot.pointee)
         KeyIndex.move(slot, to: address)
-        giveUp(record, at: old)
+        retire(record, at: old)
     }
 
     /// Updates the partition digest and counters for a new record, in O(1).
-    mutating func count(_ source: RecordWriter.Source, instead stored: RecordView?) {
+    mutating func addToCounters(_ source: RecordWriter.Source, replacing stored: RecordView?) {
         let number = Int(source.partition.number)
         if let stored {
             partitions[number].digest.replace(
                 key: source.key.bytes, old: stored.version, new: source.version)
-            if source.countsLike(stored) { return }
-            uncount(stored, number)
+            if source.hasSameCounters(stored) { return }
+            removeFromCounters(stored, number)
         } else {
             partitions[number].digest.add(key: source.key.bytes, version: source.version)
         }
@@ -140,51 +142,53 @@ extension RecordStore {
         partitions[number].add(isTombstone, expiry, clock, size)
         totals.add(isTombstone, expiry, clock, size)
         guard !isTombstone else { return }
-        if source.contentType.isPiece {
-            partitions[number].pieces += 1
-            totals.pieces += 1
-            newPieces.append(Key(Array(source.key)))
-        } else if source.key.first == Self.otherDatabase {
-            count(source.key, number, expires: expiry != 0, by: 1)
+        if source.contentType.isChunk {
+            partitions[number].chunks += 1
+            totals.chunks += 1
+            newChunks.append(Key(Array(source.key)))
+        } else if source.key.first == Self.databasePrefix {
+            addToCounters(source.key, number, expires: expiry != 0, by: 1)
         }
     }
 
-    private mutating func noteEvents(of source: RecordWriter.Source, instead stored: RecordView?) {
+    private mutating func recordKeyspaceEvents(
+        of source: RecordWriter.Source, replacing stored: RecordView?
+    ) {
         if let stored, !stored.isTombstone {
             if stored.isExpired(at: source.version.clock.wall) {
-                keyEvents.note(stored, .expired)
+                keyspaceEvents.append(stored, .expired)
             } else if source.kind == .tombstone {
-                keyEvents.note(stored, .deleted)
+                keyspaceEvents.append(stored, .deleted)
             }
         }
-        if source.kind == .value, keyEvents.wanted == .all {
-            keyEvents.note(
+        if source.kind == .value, keyspaceEvents.filter == .all {
+            keyspaceEvents.append(
                 source.key, source.partition, source.contentType, .written(source.contentType))
         }
     }
 
-    mutating func uncount(_ record: RecordView, _ partition: Int) {
+    mutating func removeFromCounters(_ record: RecordView, _ partition: Int) {
         let (isTombstone, expiry) = (record.isTombstone, record.expiryMilliseconds)
         partitions[partition].remove(isTombstone, expiry, record.size)
         totals.remove(isTombstone, expiry, record.size)
         guard !isTombstone else { return }
-        if record.contentType.isPiece {
-            partitions[partition].pieces -= 1
-            totals.pieces -= 1
-        } else if record.key.first == Self.otherDatabase {
-            count(record.key, partition, expires: expiry != 0, by: -1)
+        if record.contentType.isChunk {
+            partitions[partition].chunks -= 1
+            totals.chunks -= 1
+        } else if record.key.first == Self.databasePrefix {
+            addToCounters(record.key, partition, expires: expiry != 0, by: -1)
         }
     }
 
     /// The first byte of every key in a database other than 0.
-    private static let otherDatabase = UInt8(ascii: "@")
+    private static let databasePrefix = UInt8(ascii: "@")
 
-    private mutating func count(
+    private mutating func addToCounters(
         _ key: UnsafeRawBufferPointer, _ partition: Int, expires: Bool, by difference: Int
     ) {
         let database = Database.number(of: Array(key.prefix(8)))
         guard database > 0 else { return }
-        partitions[partition].ofOthers += difference
+        partitions[partition].otherDatabaseValues += difference
         databases[database, default: DatabaseSize()].keys += difference
         if expires { databases[database]?.expiring += difference }
     }
@@ -194,7 +198,7 @@ extension RecordWriter.Source {
     /// Returns whether both records are plain byte values of equal size without expiry, so that
     /// replacing one with the other changes no counter.
     @inline(__always)
-    fileprivate func countsLike(_ stored: RecordView) -> Bool {
+    fileprivate func hasSameCounters(_ stored: RecordView) -> Bool {
         kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
             && !stored.isTombstone && !stored.isExpiring && stored.size == size
     }
@@ -208,7 +212,7 @@ extension RecordWriter.Source {
             return false
         }
         // A spilled value is assumed to be equal, to avoid a disk read.
-        return stored.isHead || stored.hasValue(value)
+        return stored.isStub || stored.hasValue(value)
     }
 
     @inline(__always)

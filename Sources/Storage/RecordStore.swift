@@ -12,30 +12,31 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package let configuration: StoreConfiguration
     var index: KeyIndex
     var segments: SegmentTable
-    let partitions: UnsafeMutablePointer<PartitionState>
-    var totals = PartitionState()
+    let partitions: UnsafeMutablePointer<PartitionCounters>
+    var totals = PartitionCounters()
     /// The key counts of databases other than 0, by database number.
     package internal(set) var databases: [Int: DatabaseSize] = [:]
-    var cleaner = Cleaner()
-    var expiryWalk = ExpiryWalk()
+    var compactor = Compactor()
+    var expiryScan = ExpiryScan()
     var evictor: Evictor
-    var past = PastVersions()
+    var versionHistory = VersionHistory()
     /// The keys of chunks stored since the last `takeNewChunks`. May contain duplicates.
-    var newPieces: [Key] = []
-    package var keyEvents = KeyEvents()
+    var newChunks: [Key] = []
+    package var keyspaceEvents = KeyspaceEventBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
-    var damagedOnDisk: [Partition] = []
+    var corruptOnDisk: [Partition] = []
     /// The number of merges rejected at the memory limit, counting each retry.
-    package internal(set) var refusals: UInt64 = 0
+    package internal(set) var rejectedMerges: UInt64 = 0
 
     package init(configuration: StoreConfiguration) {
         self.configuration = configuration
         index = KeyIndex(configuration)
         evictor = Evictor(configuration)
         segments = SegmentTable(
-            largest: configuration.effectiveSegmentSize, first: configuration.firstSegmentSize)
+            maxSegmentSize: configuration.effectiveSegmentSize,
+            firstSegmentSize: configuration.firstSegmentSize)
         partitions = .allocate(capacity: Partition.count)
-        partitions.initialize(repeating: PartitionState(), count: Partition.count)
+        partitions.initialize(repeating: PartitionCounters(), count: Partition.count)
     }
 
     deinit { partitions.deallocate() }
@@ -60,8 +61,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// costs one store to an already cached line, and only if the bit was clear.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
-        if configuration.decides, slot.pointee & KeyIndex.touched == 0 {
-            slot.pointee |= KeyIndex.touched
+        if configuration.evictsOrSpills, slot.pointee & KeyIndex.accessedBit == 0 {
+            slot.pointee |= KeyIndex.accessedBit
         }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
@@ -74,7 +75,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// excluding chunks.
     package func liveKeys(in partition: Partition) -> Int {
         let state = partitions[Int(partition.number)]
-        return state.values - state.pieces - state.ofOthers
+        return state.values - state.chunks - state.otherDatabaseValues
     }
 
     package func tombstones(in partition: Partition) -> Int {
@@ -82,21 +83,21 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     /// The number of keys in all databases whose newest record is a value, excluding chunks.
-    package var liveKeys: Int { totals.values - totals.pieces }
+    package var liveKeys: Int { totals.values - totals.chunks }
 
     /// Whether any value's record is larger than 4 KiB.
-    package var hasLongRecords: Bool { totals.long > 0 }
+    package var hasLargeRecords: Bool { totals.largeValues > 0 }
 
     /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
     /// Each page is returned once.
-    package mutating func takeUpcomingPage() -> UpcomingPage? { segments.upcoming.take() }
+    package mutating func takeUpcomingPage() -> UpcomingHugePage? { segments.upcoming.take() }
 
     /// The number of stored chunks of chunked collections.
-    package var pieces: Int { totals.pieces }
+    package var chunks: Int { totals.chunks }
 
-    package mutating func takeNewPieces() -> [Key] {
-        defer { newPieces = [] }
-        return newPieces
+    package mutating func takeNewChunks() -> [Key] {
+        defer { newChunks = [] }
+        return newChunks
     }
 
     package var statistics: StoreStatistics {
@@ -105,10 +106,10 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             tombstoneBytes: totals.tombstoneBytes, expiringKeys: totals.expiring,
             segments: segments.count, liveBytes: liveBytes, deadBytes: segments.deadBytes,
             indexBytes: index.bytes, allocatedBytes: allocatedBytes,
-            copiedBytes: cleaner.copiedBytes, expiredKeys: expiryWalk.expired,
+            copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,
             searchIndexBytes: segments.searchIndexBytes, searchIndexedBytes: searchIndexedBytes,
-            evictions: evictor.counts, evictionsRemembered: evictor.memory.count,
-            evictionMemoryBytes: evictor.memory.bytes,
+            evictions: evictor.counts, evictionHistoryCount: evictor.history.count,
+            evictionHistoryBytes: evictor.history.bytes,
             coldBytes: segments.cold.bytes - segments.cold.dead, bytesPerKey: bytesPerKey)
     }
 
@@ -120,7 +121,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
     var allocatedBytes: Int { segments.mappedBytes + segments.bitmapBytes + indexBytes }
     /// The bytes used by the key index, the search indexes and the eviction history.
-    var indexBytes: Int { index.bytes + segments.searchIndexBytes + evictor.memory.bytes }
+    var indexBytes: Int { index.bytes + segments.searchIndexBytes + evictor.history.bytes }
 
     /// Returns a point-in-time snapshot for other threads to read. Each key appears once, in no
     /// particular order.
@@ -130,11 +131,11 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package mutating func removeAll() {
         index.removeAll()
         segments.removeAll()
-        partitions.update(repeating: PartitionState(), count: Partition.count)
-        totals = PartitionState()
-        cleaner.restart()
+        partitions.update(repeating: PartitionCounters(), count: Partition.count)
+        totals = PartitionCounters()
+        compactor.reset()
         evictor = Evictor(configuration)
-        expiryWalk.restart()
+        expiryScan.reset()
     }
 }
 
@@ -143,6 +144,6 @@ extension StoreConfiguration {
     /// always has several segments to work with. With eviction or spilling the cap is 1/64.
     var effectiveSegmentSize: Int {
         guard let memoryLimit else { return segmentSize }
-        return min(segmentSize, max(4096, memoryLimit / (decides ? 64 : 32)))
+        return min(segmentSize, max(4096, memoryLimit / (evictsOrSpills ? 64 : 32)))
     }
 }

@@ -14,9 +14,9 @@ package struct StoreConfiguration: Sendable {
     package var evicts: Bool
     /// Whether values that have not been read recently are spilled to disk: they leave memory but
     /// remain readable from the log.
-    package var cools: Bool
+    package var spills: Bool
     /// The number of evicted keys recorded per partition; nil to derive it from the memory limit.
-    package var evictionsRemembered: Int?
+    package var evictionHistorySize: Int?
     /// The seed of the key hash, which prevents clients from crafting keys that collide in one
     /// index page.
     package var seed: UInt64
@@ -27,23 +27,27 @@ package struct StoreConfiguration: Sendable {
 
     package init(
         segmentSize: Int = 32 << 20, firstSegmentSize: Int = 1 << 20, memoryLimit: Int? = nil,
-        evicts: Bool = false, cools: Bool = false, evictionsRemembered: Int? = nil, seed: UInt64,
+        evicts: Bool = false, spills: Bool = false, evictionHistorySize: Int? = nil, seed: UInt64,
         pageLines: Int = 32,
         hashMask: UInt64 = .max
     ) {
-        precondition(segmentSize >= 4096 && segmentSize <= 128 << 20, "segment size \(segmentSize) is outside the range of 4 KiB to 128 MiB")
-        precondition(pageLines >= 2 && pageLines <= 1024, "index page size \(pageLines) is outside the range of 2 to 1024 lines")
+        precondition(
+            segmentSize >= 4096 && segmentSize <= 128 << 20,
+            "segment size \(segmentSize) is outside the range of 4 KiB to 128 MiB")
+        precondition(
+            pageLines >= 2 && pageLines <= 1024,
+            "index page size \(pageLines) is outside the range of 2 to 1024 lines")
         self.segmentSize = segmentSize
         self.firstSegmentSize = firstSegmentSize
         self.memoryLimit = memoryLimit
         self.evicts = evicts && memoryLimit != nil
-        self.cools = cools && !evicts && memoryLimit != nil
-        self.evictionsRemembered = evictionsRemembered
+        self.spills = spills && !evicts && memoryLimit != nil
+        self.evictionHistorySize = evictionHistorySize
         self.seed = seed
         self.pageLines = pageLines
         self.hashMask = hashMask
     }
 
     /// Whether rarely read values leave memory near the limit, by eviction or by spilling.
-    var decides: Bool { evicts || cools }
+    var evictsOrSpills: Bool { evicts || spills }
 }

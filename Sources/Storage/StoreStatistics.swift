@@ -39,8 +39,8 @@ package struct StoreStatistics: Hashable, Sendable {
     /// Eviction and spill counters since startup.
     package var evictions: EvictionCounts
     /// The number of evicted keys recorded individually in the eviction history.
-    package var evictionsRemembered: Int
-    package var evictionMemoryBytes: Int
+    package var evictionHistoryCount: Int
+    package var evictionHistoryBytes: Int
     /// The bytes of live records spilled to disk. Only their stubs use memory.
     package var coldBytes: Int
     /// The average bytes per live key: its record plus its share of the key index. Tombstones are

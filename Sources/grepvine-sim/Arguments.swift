@@ -21,24 +21,26 @@ struct Arguments: Sendable {
     private(set) var isVerbose = false
     private(set) var isHelp = false
 
-    init(_ words: some Sequence<String>) throws(UsageError) {
-        var words = Array(words)[...]
-        while let word = words.popFirst() {
-            switch word {
-            case "--seed", "--seeds": seeds = try Self.seeds(Self.value(of: word, &words))
-            case "--jobs": jobs = try Self.count(Self.value(of: word, &words))
-            case "--planted-bug": plantedBug = try Self.bug(Self.value(of: word, &words))
+    init(_ arguments: some Sequence<String>) throws(UsageError) {
+        var arguments = Array(arguments)[...]
+        while let argument = arguments.popFirst() {
+            switch argument {
+            case "--seed", "--seeds": seeds = try Self.seeds(Self.value(of: argument, &arguments))
+            case "--jobs": jobs = try Self.count(Self.value(of: argument, &arguments))
+            case "--planted-bug": plantedBug = try Self.bug(Self.value(of: argument, &arguments))
             case "--verbose", "-v": isVerbose = true
             case "--help", "-h": isHelp = true
-            default: throw UsageError(text: "unknown argument \(word)")
+            default: throw UsageError(text: "unknown argument \(argument)")
             }
         }
     }
 
     static func value(
-        of flag: String, _ words: inout ArraySlice<String>
+        of flag: String, _ arguments: inout ArraySlice<String>
     ) throws(UsageError) -> String {
-        guard let value = words.popFirst() else { throw UsageError(text: "\(flag) requires a value") }
+        guard let value = arguments.popFirst() else {
+            throw UsageError(text: "\(flag) requires a value")
+        }
         return value
     }
 
@@ -47,7 +49,10 @@ struct Arguments: Sendable {
         let ends = text.split(separator: "..", omittingEmptySubsequences: false)
         guard (1...2).contains(ends.count), let first = UInt64(ends[0]),
             let last = UInt64(ends[ends.count - 1]), first <= last
-        else { throw UsageError(text: "invalid seeds '\(text)': expected a number or a range such as 1..200") }
+        else {
+            throw UsageError(
+                text: "invalid seeds '\(text)': expected a number or a range such as 1..200")
+        }
         return first...last
     }
 

@@ -34,21 +34,24 @@ struct MembershipCommand: Sendable {
     private var stalling = [1, 2, 4, 8, 16]
     private var seconds = 120
 
-    init(_ words: some Sequence<String>) throws(UsageError) {
-        var words = Array(words)[...]
-        while let word = words.popFirst() {
-            switch word {
-            case "--nodes": nodes = try Arguments.numbers(Arguments.value(of: word, &words))
+    init(_ arguments: some Sequence<String>) throws(UsageError) {
+        var arguments = Array(arguments)[...]
+        while let argument = arguments.popFirst() {
+            switch argument {
+            case "--nodes": nodes = try Arguments.numbers(Arguments.value(of: argument, &arguments))
             case "--seed", "--seeds":
-                seeds = try Arguments.seeds(Arguments.value(of: word, &words))
-            case "--jobs": jobs = try Arguments.count(Arguments.value(of: word, &words))
-            case "--crashes": crashes = try Arguments.number(Arguments.value(of: word, &words))
-            case "--stalling": stalling = try Arguments.numbers(Arguments.value(of: word, &words))
-            case "--seconds": seconds = try Arguments.number(Arguments.value(of: word, &words))
+                seeds = try Arguments.seeds(Arguments.value(of: argument, &arguments))
+            case "--jobs": jobs = try Arguments.count(Arguments.value(of: argument, &arguments))
+            case "--crashes":
+                crashes = try Arguments.number(Arguments.value(of: argument, &arguments))
+            case "--stalling":
+                stalling = try Arguments.numbers(Arguments.value(of: argument, &arguments))
+            case "--seconds":
+                seconds = try Arguments.number(Arguments.value(of: argument, &arguments))
             case "--help", "-h": experiment = nil
             default:
-                guard let named = Experiment(rawValue: word) else {
-                    throw UsageError(text: "unknown argument \(word)\n\(Self.usage)")
+                guard let named = Experiment(rawValue: argument) else {
+                    throw UsageError(text: "unknown argument \(argument)\n\(Self.usage)")
                 }
                 experiment = named
             }
@@ -73,15 +76,15 @@ struct MembershipCommand: Sendable {
                     }))
         case .lifeguard: await lifeguard()
         case .partition:
-            return await heal { [seconds, nodes] in
+            return await runHealingExperiment { [seconds, nodes] in
                 HealingExperiment.partition(nodes: nodes[0], lasting: .seconds(seconds), seed: $0)
             }
         case .restart:
-            return await heal { [nodes] in
+            return await runHealingExperiment { [nodes] in
                 HealingExperiment.massRestart(nodes: nodes[0], seed: $0)
             }
         case .apart:
-            return await heal { [nodes] in
+            return await runHealingExperiment { [nodes] in
                 HealingExperiment.bootedApart(nodes: nodes[0], seed: $0)
             }
         }
@@ -97,22 +100,26 @@ struct MembershipCommand: Sendable {
             for variant in StallExperiment.Variant.all {
                 let nodes = nodes[0]
                 let length = seconds
-                let runs = seeds.flatMap { seed in StallExperiment.Rhythm.all.map { (seed, $0) } }
-                let outcomes = await concurrently(runs) { seed, rhythm in
+                let runs = seeds.flatMap { seed in
+                    StallExperiment.StallPattern.all.map { (seed, $0) }
+                }
+                let outcomes = await concurrently(runs) { seed, pattern in
                     StallExperiment.run(
-                        nodes: nodes, stalling: count, rhythm: rhythm,
+                        nodes: nodes, stalling: count, pattern: pattern,
                         lifeguard: variant.lifeguard, length: .seconds(length), seed: seed)
                 }
                 let sum = outcomes.reduce(into: StallExperiment.Outcome()) { $0 += $1 }
                 rows.append((variant, count, sum))
             }
         }
-        let runs = StallExperiment.Rhythm.all.count * seeds.count
+        let runs = StallExperiment.StallPattern.all.count * seeds.count
         print(StallExperiment.table(rows, runs: runs))
     }
 
     /// Runs a healing experiment for every seed, and prints a summary and the failed seeds.
-    private func heal(_ run: @escaping @Sendable (UInt64) -> Duration?) async -> Int32 {
+    private func runHealingExperiment(_ run: @escaping @Sendable (UInt64) -> Duration?) async
+        -> Int32
+    {
         let times = await concurrently(Array(seeds)) { ($0, run($0)) }
         let failed = times.filter { $0.1 == nil }.map(\.0).sorted()
         print(HealingExperiment.summary(times.compactMap(\.1), failed: failed))

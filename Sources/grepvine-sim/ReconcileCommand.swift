@@ -19,16 +19,18 @@ struct ReconcileCommand: Sendable {
     private var seed: UInt64 = 1
     private var isHelp = false
 
-    init(_ words: some Sequence<String>) throws(UsageError) {
-        var words = Array(words)[...]
-        while let word = words.popFirst() {
-            switch word {
-            case "--entries": entries = try Arguments.number(Arguments.value(of: word, &words))
+    init(_ arguments: some Sequence<String>) throws(UsageError) {
+        var arguments = Array(arguments)[...]
+        while let argument = arguments.popFirst() {
+            switch argument {
+            case "--entries":
+                entries = try Arguments.number(Arguments.value(of: argument, &arguments))
             case "--differences":
-                differences = try Arguments.numbers(Arguments.value(of: word, &words))
-            case "--seed": seed = try Arguments.seeds(Arguments.value(of: word, &words)).lowerBound
+                differences = try Arguments.numbers(Arguments.value(of: argument, &arguments))
+            case "--seed":
+                seed = try Arguments.seeds(Arguments.value(of: argument, &arguments)).lowerBound
             case "--help", "-h": isHelp = true
-            default: throw UsageError(text: "unknown argument \(word)\n\(Self.usage)")
+            default: throw UsageError(text: "unknown argument \(argument)\n\(Self.usage)")
             }
         }
     }

@@ -15,8 +15,8 @@ do throws(UsageError) {
     }
     let arguments = try Arguments(CommandLine.arguments.dropFirst())
     if arguments.isHelp { exit(Arguments.printHelp()) }
-    var session = Session(arguments)
-    exit(await session.run())
+    var runner = SeedRunner(arguments)
+    exit(await runner.run())
 } catch {
     StandardError.write("grepvine-sim: \(error.text)\n\(Arguments.usage)\n")
     exit(2)

@@ -8,7 +8,7 @@ struct BackoffTests {
 
     /// The pauses after ten failures in a row.
     private static func pauses() throws -> [Duration] {
-        let engine = try Engine(ClientConfiguration(seeds: [seed]))
+        let engine = try Dispatcher(ClientConfiguration(seeds: [seed]))
         let link = engine.link(to: seed)
         return (0..<10).map { _ -> Duration in
             engine.fail(link, Failure(.unavailable, "nobody is there"))

@@ -15,7 +15,7 @@ struct ChunkedCollectionTests {
         var node = ServerConfiguration()
         node.listenHost = FakeNode.unusedHost()
         (node.port, node.respPort, node.httpPort) = (0, nil, nil)
-        node.node.limits.listPiece = chunkSize
+        node.node.limits.chunkSize = chunkSize
         try await withServer(node) { server in
             var configuration = ClientConfiguration(seeds: [server.address])
             configuration.maxFrame = chunkSize * 8
@@ -25,13 +25,13 @@ struct ChunkedCollectionTests {
 
     @discardableResult
     private func run(
-        _ command: Operation, on key: Key, _ client: Client
-    ) async throws -> OperationReply {
-        try await client.ask(.outcome(of: command, on: key), at: nil, timeout: nil).reply
+        _ command: AtomicCommand, on key: Key, _ client: Client
+    ) async throws -> CommandReply {
+        try await client.send(.outcome(of: command, on: key), at: nil, timeout: nil).reply
     }
 
     private func root(of key: Key, _ client: Client) async throws -> Entry {
-        try #require(try await client.ask(.entry(of: key, nil), at: nil, timeout: nil))
+        try #require(try await client.send(.entry(of: key, nil), at: nil, timeout: nil))
     }
 
     /// Adds all elements with one of Redis's commands.
@@ -39,14 +39,16 @@ struct ChunkedCollectionTests {
         for (index, element) in Self.elements.enumerated() {
             let command =
                 switch name {
-                case "hset": Operation(name, element, "\(index)")
-                case "zadd": Operation(name, "\(-index)", element)
-                case "xadd": Operation(name, "\(index + 1)-0", "field", element)
-                default: Operation(name, element)
+                case "hset": AtomicCommand(name, element, "\(index)")
+                case "zadd": AtomicCommand(name, "\(-index)", element)
+                case "xadd": AtomicCommand(name, "\(index + 1)-0", "field", element)
+                default: AtomicCommand(name, element)
                 }
             try await run(command, on: key, client)
         }
-        if name == "xadd" { try await run(Operation("xtrim", "MAXLEN", "597"), on: key, client) }
+        if name == "xadd" {
+            try await run(AtomicCommand("xtrim", "MAXLEN", "597"), on: key, client)
+        }
     }
 
     @Test(
@@ -66,7 +68,7 @@ struct ChunkedCollectionTests {
         try await withNode { client in
             try await fill("k", with: name, client)
             let root = try await root(of: "k", client)
-            #expect(root.contentType.hasPieces)
+            #expect(root.contentType.isChunked)
             let entries = [
                 try await client.get("k"), try await client.get("k", consistency: .one),
                 try await client.get(["k", "other"])["k"], try await client.session().get("k"),
@@ -84,7 +86,7 @@ struct ChunkedCollectionTests {
         try await withNode { client in
             try await fill("k", with: "rpush", client)
             let stale = try await root(of: "k", client)
-            try await run(Operation("ltrim", "100", "-1"), on: "k", client)
+            try await run(AtomicCommand("ltrim", "100", "-1"), on: "k", client)
             let current = try await root(of: "k", client)
             let entry = try await client.reassembled(stale, of: "k", nil, nil)
             #expect(entry?.text == Self.elements[100...].map { $0 + "\n" }.joined())

@@ -55,8 +55,8 @@ struct FakeCluster {
         case .topology: .topology(topology)
         case .members: .members([])
         case .settings: .settings([SettingValue(name: "name", value: name, origin: "default")])
-        case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos, .condition,
-            .operate, .flush:
+        case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos, .health,
+            .atomic, .flush:
             .failure(Failure(.badRequest, "not here"))
         }
     }

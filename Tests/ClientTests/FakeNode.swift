@@ -28,7 +28,7 @@ final class FakeNode: @unchecked Sendable {
 
     enum OwnerReaction {
         /// Nil for no owner, at the epoch of the frame.
-        case read(ReadAnswer?, epoch: UInt64 = 0)
+        case read(ReplicaReadReply?, epoch: UInt64 = 0)
         case write(WriteCoordinator.Reply, epoch: UInt64 = 0)
         case silence
         case close
@@ -65,12 +65,12 @@ final class FakeNode: @unchecked Sendable {
     let id: NodeID
     let name: String
     let address: Address
-    let hellos = Journal<Hello>()
+    let hellos = Journal<HandshakeHello>()
     let requests = Journal<Exchange>()
     let ownerFrames = Journal<OwnerFrame>()
     /// The number of questions in each frame that may carry many.
     let batches = Journal<Int>()
-    let missed = Journal<MissedMessage>()
+    let missed = Journal<MissedWriteMessage>()
     let closed = Journal<UInt64>()
     let stopped = Journal<Void>()
     private let lock = Lock()
@@ -206,15 +206,16 @@ final class FakeNode: @unchecked Sendable {
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, _ connection: Connection,
         _ token: UInt64
     ) {
-        if header.kind == FrameKind.hello.rawValue, let hello = try? Hello(decoding: body) {
+        if header.kind == FrameKind.hello.rawValue, let hello = try? HandshakeHello(decoding: body)
+        {
             hellos.add(hello)
             return greet(connection)
         }
-        if FrameKind(rawValue: header.kind) == .missed {
-            return MissedMessage(decoding: body).map(missed.add) ?? close(token)
+        if FrameKind(rawValue: header.kind) == .missedWrite {
+            return MissedWriteMessage(decoding: body).map(missed.add) ?? close(token)
         }
         if let frame = ownerFrame(header, body, token) { return take(frame, connection) }
-        if [.writes, .reads, .gets].contains(FrameKind(rawValue: header.kind)) {
+        if [.writeBatch, .versionBatch, .readBatch].contains(FrameKind(rawValue: header.kind)) {
             return take(batch: body, header, connection, token)
         }
         guard let request = try? Request(decoding: body) else { return close(token) }
@@ -254,11 +255,11 @@ final class FakeNode: @unchecked Sendable {
         let kind = FrameKind(rawValue: header.kind)
         var reader = BatchReader(body)
         var items: [(UInt64, OwnerFrame.Body)] = []
-        while kind == .writes, let (id, record) = reader.nextRecord() {
+        while kind == .writeBatch, let (id, record) = reader.nextRecord() {
             items.append((id, .write(record)))
         }
-        while kind != .writes, let (id, key) = reader.nextKey() {
-            items.append((id, .read(Key(Array(key)), wantsValue: kind == .gets)))
+        while kind != .writeBatch, let (id, key) = reader.nextKey() {
+            items.append((id, .read(Key(Array(key)), wantsValue: kind == .readBatch)))
         }
         guard reader.isAtEnd else { return close(token) }
         batches.add(items.count)
@@ -279,15 +280,16 @@ final class FakeNode: @unchecked Sendable {
         item.write(id)
         switch script(frame.body) {
         case .write(.accepted, let epoch) where isBatched:
-            send(.written, 0, item.bytes, on: connection, epoch: epoch)
+            send(.writeBatchReply, 0, item.bytes, on: connection, epoch: epoch)
         case .read(let answer?, let epoch)
         where isBatched && [.value, .absent].contains(answer.state) && !answer.isRecovering:
             if let record = answer.record {
-                return send(.values, 0, item.bytes + record.encoded(), on: connection, epoch: epoch)
+                return send(
+                    .readBatchReply, 0, item.bytes + record.encoded(), on: connection, epoch: epoch)
             }
             item.write(answer.version.clock.rawValue)
             item.write(answer.version.origin)
-            send(.versions, 0, item.bytes, on: connection, epoch: epoch)
+            send(.versionBatchReply, 0, item.bytes, on: connection, epoch: epoch)
         case .read(let answer, let epoch):
             send(.readReply, id, ReadReplyMessage(answer).encoded(), on: connection, epoch: epoch)
         case .write(let reply, let epoch):
@@ -300,13 +302,14 @@ final class FakeNode: @unchecked Sendable {
     private func greet(_ connection: Connection) {
         switch lock.withLock({ greeting }) {
         case .welcome(let version, let keepsAllInMemory):
-            var welcome = Welcome(
+            var welcome = HandshakeWelcome(
                 protocolVersion: version, cluster: cluster,
                 clusterID: clusterID, node: id, name: name,
                 epoch: 0)
             welcome.keepsAllInMemory = keepsAllInMemory
             send(.welcome, 0, welcome.encoded(), on: connection)
-        case .refuse(let failure): send(.refused, 0, Refused(failure).encoded(), on: connection)
+        case .refuse(let failure):
+            send(.rejected, 0, HandshakeRejection(failure).encoded(), on: connection)
         case .raw(let bytes): send(raw: bytes, on: connection)
         case .silence: break
         }

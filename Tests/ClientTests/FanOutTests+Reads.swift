@@ -18,7 +18,7 @@ extension FanOutTests {
     func purged() async throws {
         try await withOwners { client, cluster in
             for node in cluster.nodes {
-                node.onOwnerFrame { _ in .read(.absent(settled: HybridClock(rawValue: 20))) }
+                node.onOwnerFrame { _ in .read(.absent(stablePoint: HybridClock(rawValue: 20))) }
             }
             preferred(cluster)[0].onOwnerFrame { _ in
                 var answer = Self.answer(10, "deleted", whole: true)

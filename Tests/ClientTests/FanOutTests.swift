@@ -11,9 +11,9 @@ struct FanOutTests {
         Version(clock: HybridClock(rawValue: clock), origin: 5)
     }
 
-    static func answer(_ clock: UInt64, _ value: String, whole: Bool) -> ReadAnswer {
+    static func answer(_ clock: UInt64, _ value: String, whole: Bool) -> ReplicaReadReply {
         let record = Record(key: key, version: version(clock), value: Array(value.utf8))
-        return ReadAnswer(record, at: SystemClock.wall(), withValue: whole)
+        return ReplicaReadReply(record, at: SystemClock.wall(), withValue: whole)
     }
 
     /// Reads find `value`, writes are taken.
@@ -40,7 +40,7 @@ struct FanOutTests {
             node.onOwnerFrame(Self.owner(10, "purple"))
         }
         var configuration = ClientConfiguration(seeds: cluster.seeds)
-        (configuration.hedges, configuration.ownerPatience) = (hedges, patience)
+        (configuration.hedgesReads, configuration.ownerTimeout) = (hedges, patience)
         configuration.timeout = .seconds(30)
         configuration.maxInFlight = maxInFlight
         try await withClient(configuration) { client in
@@ -114,7 +114,7 @@ struct FanOutTests {
 
     @Test(
         "a write that all owners have answered without deciding it goes on through a coordinator",
-        arguments: [WriteCoordinator.Reply.held, .promised])
+        arguments: [WriteCoordinator.Reply.acceptedWhileRecovering, .promised])
     func undecided(_ reply: WriteCoordinator.Reply) async throws {
         try await withOwners { client, cluster in
             for node in preferred(cluster).dropFirst() { node.onOwnerFrame { _ in .write(reply) } }
@@ -137,7 +137,7 @@ struct FanOutTests {
             while sizes().max() ?? 0 < 2 {
                 _ = try await client.get(keys, consistency: .quorum)
             }
-            #expect(sizes().max() ?? 0 <= ClientBatch.mostItems)
+            #expect(sizes().max() ?? 0 <= ClientBatch.maxItems)
         }
     }
 
@@ -265,7 +265,7 @@ struct FanOutTests {
             owners[2].onOwnerFrame { _ in .silence }
             let receipt = try await client.set(Self.key, [1], consistency: .quorum)
             let told = await owners[0].missed.count(1)
-            let expected = MissedMessage(
+            let expected = MissedWriteMessage(
                 owner: owners[2].id, version: receipt.version, key: Self.key)
             #expect(told == [expected])
             // After a silence that was noticed nobody waits for another.

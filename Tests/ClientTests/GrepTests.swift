@@ -74,16 +74,16 @@ struct GrepTests {
             return .answer(.members([]))
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
-            let session = client.session(remembering: 2)
+            let session = client.session(maxKeys: 2)
             let first = session.grep(GrepQuery("x"))
             for try await _ in first {}
-            #expect(!session.hasForgotten)
+            #expect(!session.hasUntrackedKeys)
             for try await _ in first {}
         }
         let queries = cluster.nodes[0].dataRequests.compactMap { request in
             if case .grep(let query) = request { query } else { nil }
         }
-        let seen = ["doc-1", "doc-0"].map { GrepQuery.Seen(Key($0), FakeCluster.version) }
+        let seen = ["doc-1", "doc-0"].map { GrepQuery.KeyVersion(Key($0), FakeCluster.version) }
         #expect(queries.map(\.atLeast) == [[], seen])
     }
 
@@ -98,7 +98,7 @@ struct GrepTests {
                 ($0 as? Failure)?.message.contains("the key is empty") == true
             }
             query.atLeast = Array(
-                repeating: .init("k", FakeCluster.version), count: GrepQuery.mostSeen + 1)
+                repeating: .init("k", FakeCluster.version), count: GrepQuery.maxKeyVersions + 1)
             await #expect { for try await _ in client.grep(query) {} } throws: {
                 ($0 as? Failure)?.code == .tooLarge
             }

@@ -10,8 +10,10 @@ struct HostileNodeTests {
         defer { node.stop() }
         node.onHello(
             .refuse(
-                Refused.wrongCluster(ours: "red", oursID: nil, theirs: "blue", theirsID: nil)
-                    .failure))
+                HandshakeRejection.wrongCluster(
+                    ours: "red", oursID: nil, theirs: "blue", theirsID: nil
+                )
+                .failure))
         let configuration = ClientConfiguration(seeds: [node.address], cluster: "blue")
         try await withClient(configuration) { client in
             let failure = await thrown { try await client.get("k") }

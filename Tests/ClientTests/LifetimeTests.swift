@@ -106,7 +106,7 @@ struct LifetimeTests {
         var configurations = [ClientConfiguration(seeds: [])]
         for change in [
             { $0.maxInFlight = 0 }, { $0.maxFrame = 1 }, { $0.connectTimeout = .zero },
-            { $0.longestBackoff = .zero },
+            { $0.maxBackoff = .zero },
         ] as [(inout ClientConfiguration) -> Void] {
             var configuration = ClientConfiguration(seeds: [Address(host: "h", port: 1)])
             change(&configuration)

@@ -20,10 +20,10 @@ struct OwnerClusterTests {
                 configuration.httpPort = nil
                 configuration.node.name = "n\(number)"
                 configuration.node.cluster = "fan-out"
-                configuration.node.expected = 3
+                configuration.node.expectedNodes = 3
                 // The first waits for the others, at an address where nobody is.
                 configuration.node.seeds = [servers.first?.address ?? FakeCluster.deadAddress()]
-                configuration.node.limits.value = longestValue
+                configuration.node.limits.maxValueSize = longestValue
                 configuration.node.use(gossipPreset: "local")
                 let log = LogWriter(node: "n\(number)", minimum: .error)
                 servers.append(try Server(configuration, log: log))
@@ -46,7 +46,7 @@ struct OwnerClusterTests {
         let cluster = try Cluster(longestValue: longestValue)
         defer { for index in 0..<3 { cluster.stop(index) } }
         var configuration = ClientConfiguration(seeds: cluster.servers.map(\.address))
-        configuration.ownerPatience = .seconds(2)
+        configuration.ownerTimeout = .seconds(2)
         try await withClient(configuration) { client in
             while await thrown({ try await client.set("warm", [1], consistency: .all) }) != nil {
                 try await Task.sleep(for: .milliseconds(20))

@@ -23,18 +23,18 @@ extension ClusterTests {
         /// Through the first node; what was written.
         private static func write(
             _ text: String, _ session: Session, _ level: Consistency
-        ) async throws -> [GrepQuery.Seen] {
-            var seen: [GrepQuery.Seen] = []
+        ) async throws -> [GrepQuery.KeyVersion] {
+            var seen: [GrepQuery.KeyVersion] = []
             for key in keys {
                 let receipt = try await session.set(
                     Key(key), "\(text) needle of \(key)\n", consistency: level)
-                seen.append(GrepQuery.Seen(Key(key), receipt.version))
+                seen.append(GrepQuery.KeyVersion(Key(key), receipt.version))
             }
             return seen
         }
 
         private static func grep(
-            _ cluster: ProcessCluster, _ index: Int, naming seen: [GrepQuery.Seen] = []
+            _ cluster: ProcessCluster, _ index: Int, naming seen: [GrepQuery.KeyVersion] = []
         ) async throws -> (code: Int32, lines: [Substring]) {
             let named = seen.flatMap { ["--at-least", "\($0.key)=\($0.version)"] }
             let tool = try await Grep.tool(
@@ -95,7 +95,7 @@ extension ClusterTests {
         }
 
         private static func expectNew(
-            _ cluster: ProcessCluster, _ index: Int, naming seen: [GrepQuery.Seen]
+            _ cluster: ProcessCluster, _ index: Int, naming seen: [GrepQuery.KeyVersion]
         ) throws {
             let words = seen.flatMap { ["ATLEAST", "\($0.key)", "\($0.version)"] }
             let reply = try cluster.redis(index).call(["GREP", "new needle", "FILES"] + words)

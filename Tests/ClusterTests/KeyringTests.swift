@@ -92,7 +92,7 @@ extension ClusterTests {
                 for index in 0..<3 {
                     let report = try await Self.report(cluster, index)
                     try #require(report.ring.keys == [Self.keys[2].id])
-                    try #require(report.nodes.map(\.standing) == [.current, .current, .current])
+                    try #require(report.nodes.map(\.state) == [.current, .current, .current])
                     try #require(try Self.metric(cluster, index, "gossip_turned_away_total") == 0)
                     try #require(try Self.metric(cluster, index, "gossip_keyring_version") == 6)
                     try #require(!cluster.log(index).contains("member-died"))
@@ -222,7 +222,7 @@ extension ClusterTests {
                 try cluster.start(2)
                 try await eventually("n3 holds the ring") {
                     let report = try await Self.report(cluster, 0)
-                    return report.nodes.allSatisfy { $0.standing == .current }
+                    return report.nodes.allSatisfy { $0.state == .current }
                 }
                 try #require(try await Self.report(cluster, 2).ring.primary == Self.keys[1].id)
                 let removed = try await Self.keyring(

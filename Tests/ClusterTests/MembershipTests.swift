@@ -25,7 +25,7 @@ extension ClusterTests {
                 // Given up or not, it keeps its place and its partitions.
                 let during = try await Self.members(cluster, 0)
                 try #require(during.map(\.id) == before.map(\.id))
-                try #require(during.map(\.partitions) == before.map(\.partitions))
+                try #require(during.map(\.ownedPartitions) == before.map(\.ownedPartitions))
                 cluster.cont(1)
                 for index in 0..<3 {
                     try await eventually("n\(index + 1) sees everybody alive", within: .seconds(20))
@@ -37,7 +37,7 @@ extension ClusterTests {
                 let stopped = try #require(after.first { $0.name == "n2" })
                 #expect(stopped.incarnation > 0)
                 #expect(stopped.bootEpoch == before.first { $0.name == "n2" }?.bootEpoch)
-                #expect(after.map(\.partitions) == before.map(\.partitions))
+                #expect(after.map(\.ownedPartitions) == before.map(\.ownedPartitions))
                 #expect(!cluster.log(1).contains("member-died"))
             }
         }

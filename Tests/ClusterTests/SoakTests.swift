@@ -143,20 +143,20 @@ extension ClusterTests {
         private static func disturb(
             _ cluster: ProcessCluster, _ writing: (Duration) throws -> Void
         ) async throws {
-            var losses = Faults()
-            losses.drop = Chance(millionths: 100_000) ?? .never
+            var losses = LinkFaults()
+            losses.drop = Probability(millionths: 100_000) ?? .never
             losses.delay = .milliseconds(2)
             for index in 0..<3 {
                 _ = try await withClient(cluster.proxy(index)) {
                     try await $0.chaos(
-                        .set(losses, peer: nil, .outgoing, lasting: .milliseconds(1000)))
+                        .set(losses, peer: nil, .outgoing, duration: .milliseconds(1000)))
                 }
             }
             try writing(.milliseconds(1100))
-            var cut = Faults()
+            var cut = LinkFaults()
             cut.isCut = true
             _ = try await withClient(cluster.proxy(2)) {
-                try await $0.chaos(.set(cut, peer: nil, .incoming, lasting: .milliseconds(700)))
+                try await $0.chaos(.set(cut, peer: nil, .incoming, duration: .milliseconds(700)))
             }
             try writing(.milliseconds(800))
             cluster.stop(2)

@@ -17,7 +17,7 @@ struct BenchTests {
         }
         values.sort()
         #expect(histogram.count == 20_000)
-        #expect(histogram.maximum == values.last)
+        #expect(histogram.maxValue == values.last)
         for share in [0.001, 0.1, 0.5, 0.9, 0.95, 0.99, 0.999, 1] {
             let exact = values[max(0, Int((share * 20_000).rounded(.up)) - 1)]
             let error = abs(histogram.quantile(share) - exact)
@@ -71,12 +71,13 @@ struct BenchTests {
     @Test(
         "replies are told apart",
         arguments: [
-            ("$3\r\nabc\r\n+OK", .good(9)), ("$3\r\nabc\r", .incomplete),
-            ("$3\r\nabcd\r\n", .broken),
-            ("$-1\r\n", .miss(5)), ("_\r\n", .miss(3)), ("$4\r\nabcd\r\n", .bad(10)),
-            ("$4\r\nab", .incomplete), ("-ERR no\r\n", .bad(9)), ("-ERR", .incomplete),
-            ("$x\r\n", .broken), ("\n", .broken), ("x\r\n", .broken),
-            ("$99999999999999999999\r\n", .broken), ("", .incomplete), ("+OK\r\n", .bad(5)),
+            ("$3\r\nabc\r\n+OK", .expected(9)), ("$3\r\nabc\r", .incomplete),
+            ("$3\r\nabcd\r\n", .malformed),
+            ("$-1\r\n", .miss(5)), ("_\r\n", .miss(3)), ("$4\r\nabcd\r\n", .unexpected(10)),
+            ("$4\r\nab", .incomplete), ("-ERR no\r\n", .unexpected(9)), ("-ERR", .incomplete),
+            ("$x\r\n", .malformed), ("\n", .malformed), ("x\r\n", .malformed),
+            ("$99999999999999999999\r\n", .malformed), ("", .incomplete),
+            ("+OK\r\n", .unexpected(5)),
         ] as [(String, ReplyScanner.Reply)])
     func replies(text: String, expected: ReplyScanner.Reply) {
         let scanner = ReplyScanner(.get, valueSize: 3)
@@ -128,14 +129,15 @@ struct BenchTests {
         let generator = try connected(to: server)
         var keys = KeySequence.each(of: 200)
         let written = try generator.run(
-            LoadGenerator.Plan(operation: .set, pipeline: 4, valueSize: 64), keys: &keys)
+            LoadGenerator.RoundOptions(operation: .set, pipeline: 4, valueSize: 64), keys: &keys)
         #expect(written.operations == 200)
         #expect(written.errors == 0)
         keys = .each(of: 200)
         let read = try generator.run(
-            LoadGenerator.Plan(operation: .get, pipeline: 4, valueSize: 64), keys: &keys)
+            LoadGenerator.RoundOptions(operation: .get, pipeline: 4, valueSize: 64), keys: &keys)
         #expect(read.operations == 200)
-        #expect([read.misses, read.errors, read.wrong] == (lie == nil ? [0, 0, 0] : expected))
+        #expect(
+            [read.misses, read.errors, read.wrongValues] == (lie == nil ? [0, 0, 0] : expected))
     }
 
     @Test("with a rate, as many operations are offered as were asked for, and no more")
@@ -144,7 +146,7 @@ struct BenchTests {
         defer { server.stop() }
         var keys = KeySequence.uniform(over: 10, seed: 1)
         let round = try connected(to: server).run(
-            LoadGenerator.Plan(
+            LoadGenerator.RoundOptions(
                 operation: .get, pipeline: 4, valueSize: 64, rate: 1000,
                 duration: .milliseconds(200)),
             keys: &keys)
@@ -164,7 +166,7 @@ struct BenchTests {
     private func connected(to server: TinyRedis) throws -> LoadGenerator {
         try .connected(
             to: Address(host: "127.0.0.1", port: server.port), connections: 3,
-            patience: .seconds(20))
+            timeout: .seconds(20))
     }
 
     private func bench(_ server: TinyRedis, _ words: [String]) async -> ToolRun {

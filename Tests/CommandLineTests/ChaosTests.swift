@@ -7,11 +7,11 @@ import Testing
 struct ChaosTests {
     private static let report: ChaosReport = {
         var report = ChaosReport()
-        var faults = Faults()
-        faults.drop = Chance(millionths: 100_000) ?? .never
+        var faults = LinkFaults()
+        faults.drop = Probability(millionths: 100_000) ?? .never
         faults.delay = .milliseconds(20)
         faults.jitter = .microseconds(1500)
-        var cut = Faults()
+        var cut = LinkFaults()
         cut.isCut = true
         report.rules = [
             ChaosRule(peer: nil, directions: .outgoing, faults: faults, remaining: nil),
@@ -27,20 +27,20 @@ struct ChaosTests {
     @Test("a table names peer, direction, faults and the time that is left")
     func table() {
         #expect(
-            ChaosListing.table(Self.report) == """
+            ChaosFormatter.table(Self.report) == """
                 peer  direction  drop  duplicate  delay  jitter  left
                 all   out         10%         0%   20ms  1500us     -
                 n2    in          cut         0%    0ms     0ms   29s
                 dropped 7, delayed 0, duplicated 0, overflowed 0, held back 128 bytes
 
                 """)
-        #expect(ChaosListing.table(ChaosReport()).hasPrefix("no faults\n"))
+        #expect(ChaosFormatter.table(ChaosReport()).hasPrefix("no faults\n"))
     }
 
     @Test("JSON says the same")
     func json() {
         #expect(
-            ChaosListing.json(Self.report)
+            ChaosFormatter.json(Self.report)
                 == #"{"rules":[{"peer":null,"direction":"out","cut":false,"drop":"10%","#
                 + #""duplicate":"0%","delayMicros":20000,"jitterMicros":1500,"#
                 + #""remainingMilliseconds":null},"#
@@ -58,7 +58,7 @@ struct ChaosTests {
             ("1e1%", nil),
         ] as [(String, UInt32?)])
     func chance(text: String, millionths: UInt32?) {
-        #expect(ChanceText.parse(text)?.millionths == millionths)
+        #expect(PercentFormat.parse(text)?.millionths == millionths)
     }
 
     @Test(

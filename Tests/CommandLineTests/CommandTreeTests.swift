@@ -32,7 +32,7 @@ struct CommandTreeTests {
             let words = Self.words(of: example.line)
             let (found, rest) = try CommandLineTool.find(words)
             #expect(found.name == command.name, "\(example.line)")
-            var parser = ArgumentParser(found, rest, over: Values(found.settings))
+            var parser = ArgumentParser(found, rest, over: ResolvedSettings(found.settings))
             try parser.parse()
             #expect(found.arity.contains(parser.arguments.count), "\(example.line)")
         }
@@ -41,7 +41,7 @@ struct CommandTreeTests {
     }
 
     /// As a shell splits them, up to where the output goes; there are only single quotes.
-    private static func words(of line: String) -> [Word] {
+    private static func words(of line: String) -> [RawArgument] {
         var words: [String] = []
         let command = line.prefix { $0 != ">" && $0 != "|" }
         for (index, part) in command.split(separator: "'", omittingEmptySubsequences: false)
@@ -53,7 +53,7 @@ struct CommandTreeTests {
                 words.append(String(part))
             }
         }
-        return words.map { Word($0) }
+        return words.map { RawArgument($0) }
     }
 
     @Test("what other tools call a thing leads to what it is called here")

@@ -9,7 +9,7 @@ import Testing
 struct CoreNodesTests {
     private static func nodes(_ words: [String], count: Int) throws -> [ServerConfiguration] {
         let whole = try ServerConfiguration(ToolRun.values("serve", words).values)
-        return (0..<count).map { CoreNodes.configuration(of: $0, in: whole, count: count) }
+        return (0..<count).map { PerCoreNodes.configuration(of: $0, in: whole, count: count) }
     }
 
     @Test("each has ports, a name and a folder of its own, and its share of the limits")
@@ -25,15 +25,15 @@ struct CoreNodesTests {
         #expect(nodes.map(\.node.name) == ["a-1", "a-2", "a-3", "a-4"])
         #expect(nodes.map(\.node.replaces) == ["old-1", "old-2", "old-3", "old-4"])
         #expect(nodes.map(\.dataDirectory) == ["/d/core-1", "/d/core-2", "/d/core-3", "/d/core-4"])
-        #expect(nodes.allSatisfy { $0.node.limits.memory == 256 << 20 })
-        #expect(nodes.allSatisfy { $0.maximumConnections == 3 })
+        #expect(nodes.allSatisfy { $0.node.limits.maxMemory == 256 << 20 })
+        #expect(nodes.allSatisfy { $0.maxConnections == 3 })
         #expect(Set(nodes.map(\.node.host)).count == 1, "one machine")
     }
 
     @Test("a process alone forms a cluster of its cores, with one copy of each key")
     func alone() throws {
         for node in try Self.nodes(["--port", "7000"], count: 2) {
-            #expect(node.node.expected == 2)
+            #expect(node.node.expectedNodes == 2)
             #expect(node.node.replicas == 1)
             #expect(node.node.seeds.map(\.port) == [7000, 7001])
         }
@@ -43,7 +43,7 @@ struct CoreNodesTests {
     func together() throws {
         let seeds = ["--seeds", "127.0.0.1:7000,10.0.0.2:7000", "--expect", "2", "--port", "7000"]
         for node in try Self.nodes(seeds, count: 4) {
-            #expect(node.node.expected == 8)
+            #expect(node.node.expectedNodes == 8)
             #expect(node.node.replicas == 2)
             #expect(node.node.seeds.count == 5, "the other machine, and four nodes here")
         }

@@ -45,7 +45,7 @@ struct EnvironmentTests {
     @Test("no setting's own variable is taken for one of Kubernetes'")
     func ownNames() {
         for name in Setting.all.compactMap(\.environmentName) {
-            #expect(!EnvironmentSource.isOfKubernetes(name, "7946"), "\(name)")
+            #expect(!EnvironmentSource.isKubernetesServiceVariable(name, "7946"), "\(name)")
         }
     }
 }

@@ -97,8 +97,8 @@ struct GrepPrinterTests {
             else { continue }
             printer.print(hit, to: &bytes)
         }
-        let verdict = GrepVerdict(
-            GrepSummary(), foundSomething: printer.statistics.documents > 0, query: nil)
+        let verdict = GrepOutcome(
+            GrepSummary(), hasMatches: printer.statistics.documents > 0, query: nil)
         printer.finish(GrepSummary(), elapsed: .zero, to: &bytes)
         return (verdict.code, request.isQuiet ? [] : bytes)
     }

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Commands about keys, on a node")
 struct KeyCommandTests {
-    private static let latin = Word(Array("caf".utf8) + [0xe9])
+    private static let latin = RawArgument(Array("caf".utf8) + [0xe9])
 
     @Test("a key and a value that are no text come back as they went in")
     func bytes() async throws {
@@ -17,7 +17,7 @@ struct KeyCommandTests {
         #expect(await node.run("expire", Self.latin, "36500d").code == .success)
         #expect(await node.run("ttl", Self.latin).output.hasPrefix("31535"))
         #expect(
-            await node.run("keys", Word(Array("--prefix=".utf8) + Self.latin.bytes)).bytes
+            await node.run("keys", RawArgument(Array("--prefix=".utf8) + Self.latin.bytes)).bytes
                 == Self.latin.bytes + [0x0a])
         #expect(await node.run("del", Self.latin, Self.latin, "none").output == "1\n")
         #expect(await node.run("get", Self.latin).code == .negative)
@@ -27,9 +27,9 @@ struct KeyCommandTests {
     func listing() async throws {
         let node = try OneNode()
         for (key, value) in [("a/1", ""), ("a/2", "x\ny"), ("a/b/3", "x"), ("b/1", "x")] {
-            #expect(await node.run("set", Word(key), Word(value)).code == .success)
+            #expect(await node.run("set", RawArgument(key), RawArgument(value)).code == .success)
         }
-        #expect(await node.run("set", "a/0", Word([0, 0xff, 0])).code == .success)
+        #expect(await node.run("set", "a/0", RawArgument([0, 0xff, 0])).code == .success)
         #expect(await node.run("keys").output == "a/0\na/1\na/2\na/b/3\nb/1\n")
         #expect(await node.run("keys", "-0", "-g", "*1").output == "a/1\0b/1\0")
         #expect(await node.run("keys", "--count", "--prefix", "a/").output == "4\n")
@@ -46,11 +46,11 @@ struct KeyCommandTests {
     @Test("lock runs a command beside nobody else, and answers its exit code")
     func lock() async throws {
         let node = try OneNode()
-        func lock(_ words: Word...) async -> ToolRun {
-            await ToolRun(raw: ["lock", "--server", Word("\(node.server.address)")] + words)
+        func lock(_ words: RawArgument...) async -> ToolRun {
+            await ToolRun(raw: ["lock", "--server", RawArgument("\(node.server.address)")] + words)
         }
         let script = "test -n \"$GREPVINE_LEASE_TOKEN\" && exit 7"
-        #expect(await lock("job", "--", "sh", "-c", Word(script)).code.rawValue == 7)
+        #expect(await lock("job", "--", "sh", "-c", RawArgument(script)).code.rawValue == 7)
         // The lease has ended with the command.
         #expect(await node.run("get", "job").code == .negative)
         #expect(await node.run("set", "job", "somebody").code == .success)
@@ -70,7 +70,7 @@ struct KeyCommandTests {
             let text = "{\"n\": \(number), \"even\": \(number.isMultiple(of: 2)), \"sku\": \"x\"}"
             try Data(text.utf8).write(to: folder.url.appending(path: "\(number).json"))
         }
-        let path = Word(folder.url.path + "/")
+        let path = RawArgument(folder.url.path + "/")
         let load = await node.run("load", path, "--strip", path)
         #expect(load.code == .success)
         let found = await node.run(
@@ -82,7 +82,7 @@ struct KeyCommandTests {
     func largest() async throws {
         let node = try OneNode()
         #expect(await node.run("set", "k", "foo\n", "--ttl", "36500d").code == .success)
-        let most = Word("\(Int.max)")
+        let most = RawArgument("\(Int.max)")
         let found = await node.run(
             "grep", "foo", "--limit", most, "-m", most, "-M", most, "-C", "100000",
             "--max-bytes", "1024t", "--max-answer", "1024t", "--newer-than", "36500d",
@@ -94,12 +94,12 @@ struct KeyCommandTests {
 
     @Test("a load ends when the node takes nothing more, and says why and how much is missing")
     func full() async throws {
-        let node = try OneNode { $0.node.limits.memory = 16 << 20 }
+        let node = try OneNode { $0.node.limits.maxMemory = 16 << 20 }
         let folder = try TemporaryFolder()
         for number in 0..<40 {
             try Data(count: 1 << 20).write(to: folder.url.appending(path: "\(number)"))
         }
-        let load = await node.run("load", Word(folder.url.path))
+        let load = await node.run("load", RawArgument(folder.url.path))
         #expect(load.code == .partial)
         let last = load.errors.split(separator: "\n").last ?? ""
         #expect(last.hasPrefix("grepvine: the cluster takes no more documents: overloaded: "))

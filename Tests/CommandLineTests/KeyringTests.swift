@@ -45,9 +45,9 @@ struct KeyringTests {
         let console = ToolRun.console(files: [
             "good": "# now\n\(Self.key)\n\n  \(Self.other)  \n", "bad": "\(Self.key)\nnonsense\n",
         ])
-        let keys = try GossipKeys.inFile("good", console)
+        let keys = try GossipKeys.readKeys("good", console)
         #expect(keys.map(\.id) == [Self.key, Self.other].compactMap { SecretKey(text: $0)?.id })
-        let stop = #expect(throws: Stop.self) { try GossipKeys.inFile("bad", console) }
+        let stop = #expect(throws: CommandError.self) { try GossipKeys.readKeys("bad", console) }
         #expect(stop?.message.hasPrefix("bad: line 2 is no key") == true)
         #expect(stop?.message.contains("nonsense") == false)
     }
@@ -86,28 +86,28 @@ struct KeyringTests {
             ring: ring,
             nodes: [
                 .init(
-                    id: NodeID(high: 1 << 60, low: 0), name: "n1", standing: .current, ring: ring),
-                .init(id: NodeID(high: 2 << 60, low: 0), name: "n2", standing: .silent, ring: nil),
+                    id: NodeID(high: 1 << 60, low: 0), name: "n1", state: .current, ring: ring),
+                .init(id: NodeID(high: 2 << 60, low: 0), name: "n2", state: .silent, ring: nil),
             ])
         #expect(
-            KeyringListing.table(report) == """
+            KeyringFormatter.table(report) == """
                 node  keyring  version  keys                id
                 n1    current  4        00000001 *00000002  10000000
                 n2    silent   -        -                   20000000
 
                 """)
         #expect(
-            KeyringListing.json(report).hasPrefix(
+            KeyringFormatter.json(report).hasPrefix(
                 #"{"keyring":{"version":4,"primary":"00000002","keys":["00000001","00000002"]}"#))
-        #expect(KeyringListing.json(report).contains(#""standing":"silent","keyring":null"#))
+        #expect(KeyringFormatter.json(report).contains(#""standing":"silent","keyring":null"#))
     }
 
     @Test("a key's name is taken as it is shown, or from the key itself")
     func names() throws {
         let console = ToolRun.console(files: ["k": Self.key])
         let id = try #require(SecretKey(text: Self.key)).id
-        #expect(try GossipKeys.name("\(id)", console) == id)
-        #expect(try GossipKeys.name("@k", console) == id)
-        #expect(try GossipKeys.name(Word(Self.key), console) == id)
+        #expect(try GossipKeys.keyID("\(id)", console) == id)
+        #expect(try GossipKeys.keyID("@k", console) == id)
+        #expect(try GossipKeys.keyID(RawArgument(Self.key), console) == id)
     }
 }

@@ -10,17 +10,18 @@ struct ListingTests {
         var member = MemberStatus(
             id: NodeID(high: 0xab << 56, low: 1), name: "n\"1",
             address: Address(host: "::1", port: 1), respPort: 0, httpPort: 3, zone: "",
-            liveness: .suspect, incarnation: 2, bootEpoch: 4, partitions: 5, recovering: 6)
+            liveness: .suspect, incarnation: 2, bootEpoch: 4, ownedPartitions: 5,
+            recoveringPartitions: 6)
         member.accusers = 3
-        member.roundTrip = .microseconds(1056)
+        member.roundTripTime = .microseconds(1056)
         member.clockOffset = .milliseconds(-3_600_040)
-        member.protocols = 1...2
+        member.protocolVersions = 1...2
         return member
     }()
 
     @Test("members line up, and a shut door or a missing zone is a dash")
     func members() {
-        let lines = MemberListing.table([member]).split(separator: "\n").map {
+        let lines = MemberFormatter.table([member]).split(separator: "\n").map {
             $0.split(separator: " ").map(String.init)
         }
         #expect(
@@ -34,10 +35,10 @@ struct ListingTests {
                 "-3600.0s", "ab000000",
             ])
         #expect(
-            MemberListing.table([member], color: true).split(separator: "\n")[1].hasPrefix(
+            MemberFormatter.table([member], color: true).split(separator: "\n")[1].hasPrefix(
                 "\u{1b}[33mn\"1"))
         #expect(
-            MemberListing.json([member])
+            MemberFormatter.json([member])
                 == #"[{"name":"n\"1","id":"ab000000000000000000000000000001","state":"suspect","#
                 + #""address":"[::1]:1","respPort":0,"httpPort":3,"zone":"","incarnation":2,"#
                 + #""bootEpoch":4,"partitions":5,"recovering":6,"accusers":3,"#
@@ -48,15 +49,15 @@ struct ListingTests {
     @Test("an explanation names slot, partition, route and owners")
     func explanation() {
         let key = Key("k")
-        let explanation = Explanation(
+        let explanation = KeyPlacement(
             key: key, slot: Slot(of: key), partition: Partition(of: key), epoch: 7,
             owners: [member], route: "asks n1")
-        let text = ExplanationListing.text(explanation)
+        let text = KeyPlacementFormatter.text(explanation)
         #expect(text.contains("slot       \(Slot(of: key).number)\n"))
         #expect(text.contains("route      asks n1\n"))
         #expect(text.contains("n\"1   suspect"))
         #expect(
-            ExplanationListing.json(explanation).hasPrefix(
+            KeyPlacementFormatter.json(explanation).hasPrefix(
                 #"{"key":{"text":"k"},"slot":\#(Slot(of: key).number),"#))
     }
 
@@ -65,10 +66,10 @@ struct ListingTests {
         let entry = Entry(
             value: [0xff], contentType: .bytes, version: .zero, expiry: nil, mayBeStale: true)
         #expect(
-            String(decoding: EntryText.json(entry, of: "k"), as: UTF8.self)
+            String(decoding: EntryFormatter.json(entry, of: "k"), as: UTF8.self)
                 == #"{"key":{"text":"k"},"value":{"bytes":"/w=="},"type":"bytes","#
                 + #""version":"\#(Version.zero)","expiry":null,"mayBeStale":true}"# + "\n")
-        #expect(EntryText.seconds(.milliseconds(61_005)) == "61.005")
+        #expect(EntryFormatter.seconds(.milliseconds(61_005)) == "61.005")
     }
 
     @Test(
@@ -92,7 +93,7 @@ struct ListingTests {
             ("é", false), ("É", true),
         ])
     func smartCase(pattern: String, hasCapital: Bool) {
-        #expect(SmartCase.hasCapital(pattern, false) == hasCapital)
+        #expect(SmartCase.hasUppercase(pattern, false) == hasCapital)
     }
 
     @Test("versions that were seen are named with their keys, and files have none (G4)")
@@ -120,22 +121,22 @@ struct ListingTests {
         var summary = GrepSummary()
         var query = GrepQuery("x")
         query.limit = 5
-        #expect(GrepVerdict(summary, foundSomething: true, query: nil).code == .success)
-        #expect(GrepVerdict(summary, foundSomething: false, query: nil).code == .negative)
+        #expect(GrepOutcome(summary, hasMatches: true, query: nil).code == .success)
+        #expect(GrepOutcome(summary, hasMatches: false, query: nil).code == .negative)
         summary.limitReached = true
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: query)
-                == GrepVerdict(.success, ["stopped at --limit 5: there are more hits"]))
+            GrepOutcome(summary, hasMatches: true, query: query)
+                == GrepOutcome(.success, ["stopped at --limit 5: there are more hits"]))
         summary.cursor = "AbC-_"
         let next = "stopped at --limit 5: there are more hits; go on with --cursor AbC-_"
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: query)
-                == GrepVerdict(.success, [next]))
+            GrepOutcome(summary, hasMatches: true, query: query)
+                == GrepOutcome(.success, [next]))
         summary.missing = [7, 3, 4, 5].map { Partition(number: $0) }
         summary.reasons = [.deadline, .unreachable]
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: nil)
-                == GrepVerdict(
+            GrepOutcome(summary, hasMatches: true, query: nil)
+                == GrepOutcome(
                     .partial,
                     [
                         "incomplete: 4 partitions not searched to the end: no live owner in"
@@ -144,20 +145,20 @@ struct ListingTests {
                     ]))
         summary = GrepSummary()
         summary.limitReached = true
-        (query.limit, query.maxAnswer) = (nil, 2048)
+        (query.limit, query.maxReplyBytes) = (nil, 2048)
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: query).messages
+            GrepOutcome(summary, hasMatches: true, query: query).messages
                 == ["stopped at --max-answer 2k: there are more hits"])
         query.limit = 5
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: query).messages
+            GrepOutcome(summary, hasMatches: true, query: query).messages
                 == ["stopped at --limit 5 or --max-answer 2k: there are more hits"])
         summary = GrepSummary()
         summary.missing = [Partition(number: 9)]
         summary.reasons = [.stale]
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: query)
-                == GrepVerdict(
+            GrepOutcome(summary, hasMatches: true, query: query)
+                == GrepOutcome(
                     .partial,
                     [
                         "incomplete: 1 partition not searched to the end: their live owners may"
@@ -165,8 +166,8 @@ struct ListingTests {
                     ]))
         summary.reasons = [.bytes, .overloaded]
         #expect(
-            GrepVerdict(summary, foundSomething: true, query: query)
-                == GrepVerdict(
+            GrepOutcome(summary, hasMatches: true, query: query)
+                == GrepOutcome(
                     .partial,
                     [
                         "incomplete: 1 partition not searched to the end: a node looked at as many"
@@ -177,10 +178,10 @@ struct ListingTests {
 
     @Test("a failure's exit code tells an unreachable cluster from one that refuses")
     func failures() {
-        #expect(Stop(Failure(.disconnected, "x")).code == .unreachable)
-        #expect(Stop(Failure(.unavailable, "1 of 3 owners")).code == .failure)
+        #expect(CommandError(Failure(.disconnected, "x")).code == .unreachable)
+        #expect(CommandError(Failure(.unavailable, "1 of 3 owners")).code == .failure)
         #expect(
-            Stop(Failure(.timedOut, "x", isDefinite: false)).message
+            CommandError(Failure(.timedOut, "x", isDefinite: false)).message
                 == "timed-out: x; the write may have been applied")
     }
 

@@ -21,7 +21,7 @@ struct LoadTests {
             at: folder.appendingPathComponent("b/loop"), withDestinationURL: folder)
         let root = folder.path
         let walk = DocumentWalk(
-            [root + "/", root + "/absent"].map { Array($0.utf8) }, largest: 100)
+            [root + "/", root + "/absent"].map { Array($0.utf8) }, maxFileSize: 100)
         #expect(
             walk.files.map { String(decoding: $0.path, as: UTF8.self) }
                 == ["a.txt", "b/1.txt", "b/2.txt"].map { "\(root)/\($0)" })
@@ -63,33 +63,33 @@ struct LoadTests {
         let second: Int64 = 1_000_000_000
         var log = LoadProgress("files", total: 20, totalBytes: 4096, isTerminal: false, start: 0)
         for _ in 0..<5 { log.add(bytes: 512) }
-        #expect(log.display(at: 4 * second) == nil)
+        #expect(log.lineIfDue(at: 4 * second) == nil)
         #expect(
-            log.display(at: 5 * second)
+            log.lineIfDue(at: 5 * second)
                 == "5 of 20 files, 2.5 KiB of 4.0 KiB, 1 files/s, 512 B/s, 15 s left\n")
-        #expect(log.display(at: 6 * second) == nil)
+        #expect(log.lineIfDue(at: 6 * second) == nil)
         var live = LoadProgress("files", total: 1, totalBytes: 0, isTerminal: true, start: 0)
         live.add(bytes: 0)
         #expect(
-            live.display(at: second) == "\r\u{1b}[K1 of 1 files, 0 B of 0 B, 1 files/s, 0 B/s")
+            live.lineIfDue(at: second) == "\r\u{1b}[K1 of 1 files, 0 B of 0 B, 1 files/s, 0 B/s")
     }
 
     @Test("documents on their way are bounded by number and by bytes, and one always goes")
     func window() {
-        let sizes = [LoadWindow.mostBytes * 2, 5 << 20, 3 << 20, 1, 1, 1]
+        let sizes = [LoadWindow.maxBytes * 2, 5 << 20, 3 << 20, 1, 1, 1]
         let files = sizes.map { DocumentFile(path: [], size: $0) }
-        var window = LoadWindow(files, most: 3)
+        var window = LoadWindow(files, limit: 3)
         func take() -> [Int] {
             var taken: [Int] = []
             while let file = window.next() { taken.append(file.size) }
             return taken
         }
         #expect(take() == [sizes[0]])
-        window.arrived(files[0])
+        window.complete(files[0])
         #expect(take() == [5 << 20, 3 << 20])
-        window.arrived(files[1])
+        window.complete(files[1])
         #expect(take() == [1, 1])
-        window.arrived(files[2])
+        window.complete(files[2])
         #expect(take() == [1])
         #expect(take() == [])
     }
@@ -98,7 +98,7 @@ struct LoadTests {
         files: Int, _ outcomes: [LoadRun.Outcome], in folder: TemporaryFolder
     ) throws -> LoadReport {
         for number in 0..<files { try Data([1]).write(to: folder.url.appending(path: "\(number)")) }
-        var report = LoadReport(DocumentWalk([Array(folder.url.path.utf8)], largest: 100))
+        var report = LoadReport(DocumentWalk([Array(folder.url.path.utf8)], maxFileSize: 100))
         for outcome in outcomes { report.add(outcome) }
         return report
     }
@@ -109,8 +109,8 @@ struct LoadTests {
         try FileManager.default.createSymbolicLink(
             at: folder.url.appending(path: "link"), withDestinationURL: folder.url)
         let refused = (0..<30).map { number in
-            LoadRun.Outcome.refused(
-                LeftPath(path: Array("f\(10 + number)".utf8), reason: "too-large: no"))
+            LoadRun.Outcome.rejected(
+                RejectedPath(path: Array("f\(10 + number)".utf8), reason: "too-large: no"))
         }
         let report = try Self.report(files: 31, [.stored(bytes: 1)] + refused, in: folder)
         #expect(report.lines.first == "failed f10: too-large: no")
@@ -119,20 +119,21 @@ struct LoadTests {
                 "failed 10 more: too-large: no",
                 "skipped \(folder.url.path)/link: a symbolic link",
             ])
-        #expect(report.code == .partial)
+        #expect(report.exitCode == .partial)
         #expect(report.summary(seconds: 1).hasSuffix("skipped 1, failed 30\n"))
     }
 
     @Test("a cluster that takes nothing more ends the load, one document without room does not")
     func full() throws {
         let folder = try TemporaryFolder()
-        let left = LoadRun.Outcome.noRoom(LeftPath(path: [0x61], reason: "overloaded: full"))
+        let left = LoadRun.Outcome.overloaded(
+            RejectedPath(path: [0x61], reason: "overloaded: full"))
         let crowded = [LoadRun.Outcome](repeating: left, count: 7)
         let mixed = try Self.report(
             files: 20, crowded + [.stored(bytes: 1)] + crowded, in: folder)
-        #expect(mixed.end == nil)
+        #expect(mixed.abortError == nil)
         let ended = try Self.report(files: 20, [.stored(bytes: 1)] + crowded + [left], in: folder)
-        #expect(ended.code == .partial)
+        #expect(ended.exitCode == .partial)
         #expect(
             ended.lines.last
                 == "grepvine: the cluster takes no more documents: overloaded: full; 19 of 20 "

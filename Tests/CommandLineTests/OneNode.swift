@@ -24,7 +24,7 @@ final class OneNode {
         loop.join()
     }
 
-    func run(_ words: Word...) async -> ToolRun {
+    func run(_ words: RawArgument...) async -> ToolRun {
         await ToolRun(raw: words + ["--server", "\(server.address)"])
     }
 }

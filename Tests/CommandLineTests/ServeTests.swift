@@ -32,7 +32,7 @@ struct ServeTests {
             "error", "--enable-chaos",
         ]
         + Setting.gossip.flatMap { setting -> [String] in
-            guard case .byPreset(_, _, let wan) = setting.fallback else { return [] }
+            guard case .byPreset(_, _, let wan) = setting.defaultValue else { return [] }
             return ["--\(setting.flag)", wan]
         }
 
@@ -51,46 +51,46 @@ struct ServeTests {
         #expect(server.advertisedHost == "h")
         #expect(server.dataDirectory == "/d")
         #expect(server.fsync == .always)
-        #expect(server.maximumConnections == 9)
-        #expect(server.patience == .seconds(3))
+        #expect(server.maxConnections == 9)
+        #expect(server.clientTimeout == .seconds(3))
         let node = server.node
         #expect(node.name == "x")
         #expect(node.respMode == .cluster)
         #expect(node.compression == .all)
         #expect(!node.indexesForGrep)
-        #expect(node.limits.searchBytes == 5 << 20)
-        #expect(node.limits.grepStreams == 7 && node.limits.searches == 7)
+        #expect(node.limits.maxSearchBytes == 5 << 20)
+        #expect(node.limits.maxConcurrentGreps == 7 && node.limits.maxConcurrentSearches == 7)
         #expect(node.repair.interval == .seconds(2))
         #expect(node.repair.bandwidth == 1 << 20)
-        #expect(node.repair.purge == .seconds(60))
-        #expect(node.repair.scrub == .seconds(43_200))
+        #expect(node.repair.purgeInterval == .seconds(60))
+        #expect(node.repair.scrubInterval == .seconds(43_200))
         #expect(node.hints.memory == 3 << 20)
         #expect(node.hints.memoryPerNode == 2 << 20)
-        #expect(node.hints.age == .seconds(25_200))
+        #expect(node.hints.maxAge == .seconds(25_200))
         #expect(node.zone == "z")
         #expect(node.host == "rack")
         #expect(node.cluster == "c")
         #expect(node.seeds == [Address(host: "a", port: 1), Address(host: "b", port: 2)])
-        #expect(node.expected == 4)
+        #expect(node.expectedNodes == 4)
         #expect(node.replaces == "lost")
         #expect(node.replicas == 5)
         #expect(node.readConsistency == .one)
         #expect(node.writeConsistency == .all)
-        #expect(node.limits.memory == 2 << 30)
+        #expect(node.limits.maxMemory == 2 << 30)
         #expect(node.limits.eviction == .s3fifo)
-        #expect(node.limits.value == 1024)
+        #expect(node.limits.maxValueSize == 1024)
         #expect(node.allowsChaos)
         #expect(node.gossip == .wan)
         #expect(node.settings.allSatisfy { $0.origin.hasPrefix("flag --") })
-        #expect(node.settings.count == Setting.taken(by: "serve").count { $0.key != nil })
+        #expect(node.settings.count == Setting.accepted(by: "serve").count { $0.key != nil })
     }
 
     @Test("a node that was told nothing has bounds, compares with others and purges (W6, A1, T4)")
     func defaults() throws {
         let node = try ServerConfiguration(ToolRun.values("serve", []).values).node
-        #expect(node.limits.memory == 1 << 30)
+        #expect(node.limits.maxMemory == 1 << 30)
         #expect(node.repair.interval == .seconds(10))
-        #expect(node.repair.purge == .seconds(300))
+        #expect(node.repair.purgeInterval == .seconds(300))
         #expect(node.hints.memory == 64 << 20)
     }
 
@@ -114,8 +114,8 @@ struct ServeTests {
     @Test("the log flags choose what is written")
     func logLevel() throws {
         let writer = LogWriter(try ToolRun.values("serve", Self.all).values, name: "x")
-        #expect(!writer.writes(.warning))
-        #expect(writer.writes(.error))
+        #expect(!writer.isEnabled(.warning))
+        #expect(writer.isEnabled(.error))
     }
 
     @Test(

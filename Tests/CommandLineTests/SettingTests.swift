@@ -159,13 +159,13 @@ struct SettingTests {
         for command in Command.all {
             let settings = command.settings
             #expect(Set(settings.map(\.flag)).count == settings.count, "\(command.name)")
-            let shorts = settings.compactMap(\.short) + settings.compactMap(\.shortOff)
+            let shorts = settings.compactMap(\.short) + settings.compactMap(\.shortNegation)
             #expect(Set(shorts).count == shorts.count, "\(command.name)")
         }
         for setting in Setting.all {
             #expect(setting.help.hasSuffix("."), "\(setting.flag)")
-            guard case .text(let text) = setting.fallback else { continue }
-            for part in setting.kind.parts(of: Word(text)) {
+            guard case .text(let text) = setting.defaultValue else { continue }
+            for part in setting.kind.parts(of: RawArgument(text)) {
                 #expect(setting.kind.accepts(part), "\(setting.flag)")
             }
         }
@@ -188,9 +188,9 @@ struct SettingTests {
     @Test(
         "the table's presets are the presets of the protocol", arguments: ["local", "lan", "wan"])
     func presets(name: String) throws {
-        var values = Values(Setting.taken(by: "serve"))
+        var values = ResolvedSettings(Setting.accepted(by: "serve"))
         let preset = try #require(Setting.all.first { $0.flag == "gossip-preset" })
-        try values.set(preset, to: Word(name), from: .flag("--gossip-preset"))
+        try values.set(preset, to: RawArgument(name), from: .flag("--gossip-preset"))
         values.fillDefaults(hostName: "h")
         let presets = ["local": GossipConfiguration.local, "lan": .lan, "wan": .wan]
         #expect(try ServerConfiguration(values).node.gossip == presets[name])
@@ -224,19 +224,19 @@ struct SettingTests {
 
     @Test("sizes and times are read as people write them, and printed exactly")
     func units() {
-        #expect(ByteText.parse("512k") == 524_288)
-        #expect(ByteText.parse("1.5GiB") == 1_610_612_736)
-        #expect(ByteText.parse("512Mi") == 512 << 20)
-        #expect(ByteText.parse("8x") == nil)
-        #expect(ByteText.parse("-1") == nil)
-        #expect(ByteText.parse("999999999999t") == nil)
-        #expect(ByteText.text(8 << 20) == "8m")
-        #expect(ByteText.text(1025) == "1025")
-        #expect(DurationText.parse("500ms") == .milliseconds(500))
-        #expect(DurationText.parse("1.5h") == .seconds(5400))
-        #expect(DurationText.parse("5") == nil)
-        #expect(DurationText.parse("99999999999999d") == nil)
-        #expect(DurationText.text(.seconds(120)) == "2m")
+        #expect(ByteSizeFormat.parse("512k") == 524_288)
+        #expect(ByteSizeFormat.parse("1.5GiB") == 1_610_612_736)
+        #expect(ByteSizeFormat.parse("512Mi") == 512 << 20)
+        #expect(ByteSizeFormat.parse("8x") == nil)
+        #expect(ByteSizeFormat.parse("-1") == nil)
+        #expect(ByteSizeFormat.parse("999999999999t") == nil)
+        #expect(ByteSizeFormat.text(8 << 20) == "8m")
+        #expect(ByteSizeFormat.text(1025) == "1025")
+        #expect(DurationFormat.parse("500ms") == .milliseconds(500))
+        #expect(DurationFormat.parse("1.5h") == .seconds(5400))
+        #expect(DurationFormat.parse("5") == nil)
+        #expect(DurationFormat.parse("99999999999999d") == nil)
+        #expect(DurationFormat.text(.seconds(120)) == "2m")
     }
 
     @Test("one swap, one slip or a third of the letters is near; more is not")

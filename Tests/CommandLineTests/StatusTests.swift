@@ -17,30 +17,33 @@ struct StatusTests {
         MemberStatus(
             id: NodeID(high: number, low: 0), name: "n\(number)",
             address: Address(host: "h\(number)", port: 7946), respPort: 0, httpPort: 0, zone: "",
-            liveness: liveness, incarnation: 0, bootEpoch: 0, partitions: 1024, recovering: 0)
+            liveness: liveness, incarnation: 0, bootEpoch: 0, ownedPartitions: 1024,
+            recoveringPartitions: 0)
     }
 
-    private static func roll(_ seen: [MemberStatus]) -> Roll {
-        Roll(
-            .forming(
+    private static func roll(_ seen: [MemberStatus]) -> MemberList {
+        MemberList(
+            .initial(
                 cluster: "c", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3),
             seen)
     }
 
     private static func health(
-        _ seen: [MemberStatus], _ change: (inout ClusterHealth.Node) -> Void = { _ in }
+        _ seen: [MemberStatus], _ change: (inout ClusterHealth.MemberHealth) -> Void = { _ in }
     ) -> ClusterHealth {
         let roll = roll(seen)
         return ClusterHealth(
             roll,
             roll.members.map { member in
-                var node = ClusterHealth.Node(member: member)
+                var node = ClusterHealth.MemberHealth(member: member)
                 if member.liveness == .alive {
-                    var condition = NodeCondition()
-                    (condition.keys, condition.memory, condition.room) = (1234, 3 << 20, 48 << 20)
-                    node.condition = condition
+                    var condition = NodeHealth()
+                    (condition.keys, condition.memory, condition.memoryLimit) = (
+                        1234, 3 << 20, 48 << 20
+                    )
+                    node.health = condition
                     var report = RepairReport()
-                    (report.partitions, report.oldestClean) = (1024, .seconds(12))
+                    (report.partitions, report.maxTimeSinceInSync) = (1024, .seconds(12))
                     node.repair = report
                 }
                 change(&node)
@@ -52,16 +55,16 @@ struct StatusTests {
     func behind() {
         let all = (1...3).map { Self.seen($0) }
         #expect(
-            Self.health(all) { $0.condition?.complaint = "the disk takes no more" }.problems[0]
+            Self.health(all) { $0.health?.problem = "the disk takes no more" }.problems[0]
                 == "n1: the disk takes no more")
-        let recovering = Self.health(all) { $0.member.recovering = 1 }
-        #expect(!recovering.isWell && recovering.text.hasPrefix("not well\n"))
+        let recovering = Self.health(all) { $0.member.recoveringPartitions = 1 }
+        #expect(!recovering.isHealthy && recovering.text.hasPrefix("not well\n"))
     }
 
     @Test("a cluster whose members are all there is well, and each has a line")
     func well() {
         let health = Self.health((1...3).map { Self.seen($0) })
-        #expect(health.isWell)
+        #expect(health.isHealthy)
         let lines = health.text.split(separator: "\n").map {
             $0.split(separator: " ").joined(separator: " ")
         }
@@ -98,22 +101,22 @@ struct StatusTests {
 
     @Test("a member that is silent, not ready or full makes a cluster unwell; one that evicts not")
     func unwell() {
-        func problems(_ change: (inout ClusterHealth.Node) -> Void) -> [String] {
+        func problems(_ change: (inout ClusterHealth.MemberHealth) -> Void) -> [String] {
             Self.health((1...3).map { Self.seen($0) }) { if $0.member.name == "n3" { change(&$0) } }
                 .problems
         }
         #expect(
-            problems { ($0.condition, $0.failure) = (nil, "not within 5 s") }
+            problems { ($0.health, $0.failure) = (nil, "not within 5 s") }
                 == ["n3 does not answer: not within 5 s"])
         #expect(
-            problems { $0.condition?.complaint = "not ready: recovering 7 partitions" }
+            problems { $0.health?.problem = "not ready: recovering 7 partitions" }
                 == ["n3: not ready: recovering 7 partitions"])
         #expect(
-            problems { $0.condition?.memory = 47 << 20 }.first?.hasPrefix(
+            problems { $0.health?.memory = 47 << 20 }.first?.hasPrefix(
                 "n3 is full and refuses writes: 47.0 MiB of 48.0 MiB; raise --max-memory") == true)
         let evicting = problems { node in
-            node.condition?.memory = 47 << 20
-            node.condition?.evicts = true
+            node.health?.memory = 47 << 20
+            node.health?.evicts = true
         }
         #expect(evicting == [])
     }
@@ -123,19 +126,19 @@ struct StatusTests {
         let seen = (1...3).map { Self.seen($0) } + [Self.seen(4), Self.seen(5, .left)]
         #expect(Self.roll(seen).members.count == 3)
         #expect(
-            Self.roll(seen).remarks
+            Self.roll(seen).warnings
                 == ["n4 at h4:7946 is no member of the cluster and was left out"])
         let health = Self.health(seen)
-        #expect(health.isWell)
+        #expect(health.isHealthy)
         #expect(health.text.contains("  n4 at h4:7946 is no member: it waits to be let in"))
         #expect(health.json.contains("\"remarks\":[\"n4 at"))
     }
 
     @Test("progress is said when it changes, and at most once a second")
     func changes() {
-        var line = ChangingLine()
+        var line = ProgressThrottle()
         let said = [(0, "a"), (200, "a"), (400, "b"), (1100, "b"), (1200, "c"), (2200, "c")]
-            .compactMap { line.line($0.1, at: .milliseconds($0.0)) }
+            .compactMap { line.textIfDue($0.1, at: .milliseconds($0.0)) }
         #expect(said == ["a", "b", "c"])
     }
 
@@ -143,9 +146,9 @@ struct StatusTests {
         "what answers a ping shows whose port it is",
         arguments: [
             ("+PONG\r\n", .redis), ("-NOAUTH\r\n", .redis), ("HTTP/1.1 400 Bad\r\n", .http),
-            ("", .silent), ("SSH-2.0", .silent),
-        ] as [(String, PortProbe.Finding)])
-    func ports(_ answer: String, _ finding: PortProbe.Finding) {
-        #expect(PortProbe.Finding(answer: Array(answer.utf8)) == finding)
+            ("", .unknown), ("SSH-2.0", .unknown),
+        ] as [(String, PortProbe.ProbeResult)])
+    func ports(_ answer: String, _ finding: PortProbe.ProbeResult) {
+        #expect(PortProbe.ProbeResult(reply: Array(answer.utf8)) == finding)
     }
 }

@@ -12,12 +12,12 @@ struct ToolRun {
     init(
         _ words: [String], variables: [String: String] = [:], files: [String: String] = [:]
     ) async {
-        await self.init(raw: words.map { Word($0) }, variables: variables, files: files)
+        await self.init(raw: words.map { RawArgument($0) }, variables: variables, files: files)
     }
 
     /// Words that need not be text.
     init(
-        raw words: [Word], variables: [String: String] = [:], files: [String: String] = [:]
+        raw words: [RawArgument], variables: [String: String] = [:], files: [String: String] = [:]
     ) async {
         let console = Self.console(variables: variables, files: files)
         code = await CommandLineTool.run(words, on: console)
@@ -31,10 +31,10 @@ struct ToolRun {
     ) -> Console {
         Console(
             output: Output(isTerminal: isTerminal), errors: Output(isTerminal: isTerminal),
-            variables: variables.mapValues { Word($0) }, hostName: "box",
-            readFile: { path throws(Stop) in
+            variables: variables.mapValues { RawArgument($0) }, hostName: "box",
+            readFile: { path throws(CommandError) in
                 guard let text = path.text.flatMap({ files[$0] }) else {
-                    throw Stop("\(path): no such file")
+                    throw CommandError("\(path): no such file")
                 }
                 return Array(text.utf8)
             })
@@ -43,9 +43,10 @@ struct ToolRun {
     /// The settings that `command` would run with.
     static func values(
         _ command: String, _ words: [String]
-    ) throws -> (values: Values, arguments: [Word]) {
+    ) throws -> (values: ResolvedSettings, arguments: [RawArgument]) {
         let command = Command(command, summary: "") { _ in .success }
-        var parser = ArgumentParser(command, words.map { Word($0) }, over: Values(command.settings))
+        var parser = ArgumentParser(
+            command, words.map { RawArgument($0) }, over: ResolvedSettings(command.settings))
         try parser.parse()
         var values = parser.values
         values.fillDefaults(hostName: "box")

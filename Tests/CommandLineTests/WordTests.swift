@@ -37,7 +37,7 @@ struct WordTests {
 
     @Test("only where ripgrep does it the last of two values counts in silence")
     func overridden() {
-        let silent = Setting.all.filter { $0.repetition == .lastCounts && $0.kind != .toggle }
+        let silent = Setting.all.filter { $0.repeatPolicy == .lastWins && $0.kind != .toggle }
         #expect(
             Set(silent.map(\.flag)) == [
                 "max-count", "max-depth", "max-filesize", "after-context", "before-context",
@@ -62,23 +62,23 @@ struct WordTests {
     func bytes() throws {
         let command = try #require(Command.all.first { $0.name == "load" })
         let words = [
-            Word(Self.latin), Word(Array("--prefix=".utf8) + Self.latin), "--strip",
-            Word(Self.latin),
+            RawArgument(Self.latin), RawArgument(Array("--prefix=".utf8) + Self.latin), "--strip",
+            RawArgument(Self.latin),
         ]
-        var parser = ArgumentParser(command, words, over: Values(command.settings))
+        var parser = ArgumentParser(command, words, over: ResolvedSettings(command.settings))
         try parser.parse()
-        #expect(parser.arguments == [Word(Self.latin)])
-        #expect(parser.values.word("prefix")?.bytes == Self.latin)
-        #expect(parser.values.word("strip")?.bytes == Self.latin)
-        #expect(try ValueSource.bytes(Word(Self.latin), ToolRun.console()) == Self.latin)
+        #expect(parser.arguments == [RawArgument(Self.latin)])
+        #expect(parser.values.rawValue("prefix")?.bytes == Self.latin)
+        #expect(parser.values.rawValue("strip")?.bytes == Self.latin)
+        #expect(try ValueSource.bytes(RawArgument(Self.latin), ToolRun.console()) == Self.latin)
     }
 
     @Test("what must be text and is not is refused")
     func notText() async {
-        for words: [Word] in [
-            ["grep", Word(Self.latin)], ["grep", "x", "-g", Word(Self.latin)],
-            ["config", "show", "--name", Word(Self.latin)],
-            ["expire", "k", Word(Self.latin)],
+        for words: [RawArgument] in [
+            ["grep", RawArgument(Self.latin)], ["grep", "x", "-g", RawArgument(Self.latin)],
+            ["config", "show", "--name", RawArgument(Self.latin)],
+            ["expire", "k", RawArgument(Self.latin)],
         ] {
             let run = await ToolRun(raw: words)
             #expect(run.code == .failure)
@@ -111,7 +111,7 @@ struct WordTests {
                     default: [String]()
                     }
                 for text in texts {
-                    let stop = #expect(throws: Stop.self) {
+                    let stop = #expect(throws: CommandError.self) {
                         try ToolRun.values(command.name, ["--\(setting.flag)=\(text)"])
                     }
                     #expect(stop?.message.contains("`\(text)` is not valid") == true)
@@ -149,7 +149,7 @@ struct WordTests {
         #expect(
             values.addresses("server").map(\.description) == ["n1:7946", "[::1]:7946", "n2:8000"])
         for text in ["tcp://n1", "::1", "", "n1:", "n1:0", "n1:70000"] {
-            #expect(AddressText.parse(text, port: 7946) == nil, "\(text)")
+            #expect(AddressFormat.parse(text, port: 7946) == nil, "\(text)")
         }
     }
 }

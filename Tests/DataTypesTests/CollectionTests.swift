@@ -11,11 +11,11 @@ struct CollectionTests {
     /// The last reply as text: elements with a space between them.
     private static func replies(_ commands: String) -> String {
         var value: StoredValue?
-        var reply = OperationReply.null
+        var reply = CommandReply.null
         for command in commands.split(separator: ";") {
             let words = command.split(separator: " ").map { Array($0.utf8) }
-            reply = Operation(words).apply(
-                to: &value, Operation.Context(now: now, longestValue: 10_000))
+            reply = AtomicCommand(words).apply(
+                to: &value, AtomicCommand.Context(now: now, maxValueSize: 10_000))
         }
         return reply.text(brackets: false)
     }
@@ -145,9 +145,9 @@ struct CollectionTests {
                 let name = String(names.randomElement(using: &dice)!)
                 let count = Int.random(in: 0...4, using: &dice)
                 let words = [name] + (0..<count).map { _ in more.randomElement(using: &dice)! }
-                let operation = Operation(words.map { Array($0.utf8) })
-                let context = Operation.Context(
-                    now: Self.now + .milliseconds(time), longestValue: 400)
+                let operation = AtomicCommand(words.map { Array($0.utf8) })
+                let context = AtomicCommand.Context(
+                    now: Self.now + .milliseconds(time), maxValueSize: 400)
                 let before = kept
                 let reply = operation.apply(to: &kept, context)
                 #expect(operation.apply(to: &written, context) == reply)
@@ -156,9 +156,9 @@ struct CollectionTests {
                 written = written.map { StoredValue($0.bytes, $0.contentType, expiry: $0.expiry) }
                 #expect(kept == written && kept?.bytes == written?.bytes)
                 let size = kept?.bytes.count ?? 0
-                #expect(kept?.parts.map { $0.mostBytes >= size } ?? true)
+                #expect(kept?.parsed.map { $0.maxEncodedSize >= size } ?? true)
                 #expect(
-                    kept?.isLonger(than: size) != true && kept?.isLonger(than: size - 1) != false)
+                    kept?.isLarger(than: size) != true && kept?.isLarger(than: size - 1) != false)
             }
             #expect(changes > 20)
         }
@@ -177,8 +177,9 @@ struct CollectionTests {
     @Test("what is kept is text, whatever the elements are")
     func text() {
         let elements = [
-            Element([9, 10, 92, 0, 255], [92, 116]), Element([], []), Element([97]),
-            Element([98], [99], expiry: Self.now),
+            CollectionElement([9, 10, 92, 0, 255], [92, 116]), CollectionElement([], []),
+            CollectionElement([97]),
+            CollectionElement([98], [99], expiry: Self.now),
         ]
         let text = CollectionText.encode(elements)
         #expect(text.count { $0 == 10 } == 4)
@@ -233,14 +234,14 @@ struct CollectionTests {
     func random() {
         let members = (0..<20).map { "m\($0)" }
         var value = StoredValue?.none
-        let context = Operation.Context(now: Self.now, longestValue: 10_000)
-        _ = Operation(["sadd"].map { Array($0.utf8) } + members.map { Array($0.utf8) })
+        let context = AtomicCommand.Context(now: Self.now, maxValueSize: 10_000)
+        _ = AtomicCommand(["sadd"].map { Array($0.utf8) } + members.map { Array($0.utf8) })
             .apply(to: &value, context)
-        var seen: [OperationReply: Int] = [:]
+        var seen: [CommandReply: Int] = [:]
         for time in 0..<2_000 {
-            let context = Operation.Context(
-                now: Self.now, microseconds: Int64(time), longestValue: 10_000)
-            seen[Operation("srandmember").apply(to: &value, context), default: 0] += 1
+            let context = AtomicCommand.Context(
+                now: Self.now, microseconds: Int64(time), maxValueSize: 10_000)
+            seen[AtomicCommand("srandmember").apply(to: &value, context), default: 0] += 1
         }
         #expect(seen.count == 20)
         #expect(seen.values.allSatisfy { (40...200).contains($0) })

@@ -9,11 +9,13 @@ struct LineTests {
         "", "a", "b", "aa", "a\tb", "a\nb", "a\\", "\\", "\t", "a long element with some words",
     ].map { Array($0.utf8) }
 
-    private static let context = Operation.Context(
-        now: WallTime(milliseconds: 1000), longestValue: 300)
+    private static let context = AtomicCommand.Context(
+        now: WallTime(milliseconds: 1000), maxValueSize: 300)
 
     /// Commands that may take the short way, and some that cannot.
-    private static func operation(_ type: ContentType, _ dice: inout SeededGenerator) -> Operation {
+    private static func operation(_ type: ContentType, _ dice: inout SeededGenerator)
+        -> AtomicCommand
+    {
         func name(_ dice: inout SeededGenerator) -> [UInt8] { names.randomElement(using: &dice)! }
         func number(_ number: Int) -> [UInt8] { Array(String(number).utf8) }
         func place() -> [UInt8] { number(Int.random(in: -4...4, using: &dice)) }
@@ -62,7 +64,7 @@ struct LineTests {
             ]
         }
         let (command, words) = choices.randomElement(using: &dice)!
-        return Operation([Array(command.utf8)] + words)
+        return AtomicCommand([Array(command.utf8)] + words)
     }
 
     @Test(
@@ -78,7 +80,7 @@ struct LineTests {
                 // As it comes from the store, and as it is once it was read.
                 var text = value.map { StoredValue($0.bytes, $0.contentType, expiry: $0.expiry) }
                 var read = text
-                read?.unfold()
+                read?.parse()
                 var tried = text
                 short += operation.apply(toLinesOf: &tried, Self.context) == nil ? 0 : 1
                 let reply = operation.apply(to: &text, Self.context)
@@ -93,14 +95,14 @@ struct LineTests {
     @Test("find lines in order by halving")
     func halving() {
         for count in 0..<20 {
-            let elements = (0..<count).map { Element([97], Array(String($0 * 2).utf8)) }
+            let elements = (0..<count).map { CollectionElement([97], Array(String($0 * 2).utf8)) }
             let text = CollectionText.encode(elements)
             for score in -1...count * 2 {
                 let start = CollectionText.firstLine(in: text) {
-                    Scored(CollectionText.element($0)).score < Double(score)
+                    ScoredMember(CollectionText.element($0)).score < Double(score)
                 }
                 let rest = CollectionText.decode(Array(text[start...]))
-                #expect(rest == elements.filter { Scored($0).score >= Double(score) })
+                #expect(rest == elements.filter { ScoredMember($0).score >= Double(score) })
             }
         }
     }
@@ -110,22 +112,22 @@ struct LineTests {
         arguments: [.hash, .set, .sortedSet] as [ContentType])
     func edited(type: ContentType) {
         var dice = SeededGenerator(seed: 5)
-        let long = Operation.Context(now: WallTime(milliseconds: 1000), longestValue: 1 << 20)
+        let long = AtomicCommand.Context(now: WallTime(milliseconds: 1000), maxValueSize: 1 << 20)
         let elements = (0..<900).map { number in
-            Element(
+            CollectionElement(
                 Array("element number \(number)".utf8),
                 type == .set ? nil : [48 + UInt8(number / 100)])
         }
         var (edited, read) = (StoredValue?.none, StoredValue?.none)
         edited = StoredValue(CollectionText.encode(elements), type)
         read = edited
-        edited?.prepare(forOperations: 400)
-        read?.unfold()
+        edited?.prepare(forCommands: 400)
+        read?.parse()
         #expect(edited?.isEdited == true)
         var stillEdited = 0
         for _ in 0..<400 {
             let operation = Self.operation(type, &dice)
-            let reply = operation.apply(amongOthersTo: &edited, long)
+            let reply = operation.apply(inBatchTo: &edited, long)
             #expect(reply == operation.apply(to: &read, long), "\(operation)")
             stillEdited += edited?.isEdited == true ? 1 : 0
         }
@@ -136,20 +138,25 @@ struct LineTests {
     @Test("leave fields with a lifetime to those who know the time")
     func lifetimes() {
         let text = CollectionText.encode([
-            Element([97], [1], expiry: WallTime(milliseconds: 999)),
-            Element([98], [2], expiry: WallTime(milliseconds: 1001)), Element([99], [3]),
+            CollectionElement([97], [1], expiry: WallTime(milliseconds: 999)),
+            CollectionElement([98], [2], expiry: WallTime(milliseconds: 1001)),
+            CollectionElement([99], [3]),
         ])
         var value: StoredValue? = StoredValue(text, .hash)
-        let replies = ["a", "b", "c"].map { Operation("hget", $0).apply(to: &value, Self.context) }
+        let replies = ["a", "b", "c"].map {
+            AtomicCommand("hget", $0).apply(to: &value, Self.context)
+        }
         #expect(replies == [.null, .bytes([2]), .bytes([3])])
-        #expect(Operation("hset", "a", "x").apply(to: &value, Self.context) == .integer(1))
-        #expect(Operation("hget", "a").apply(to: &value, Self.context) == .text("x"))
+        #expect(AtomicCommand("hset", "a", "x").apply(to: &value, Self.context) == .integer(1))
+        #expect(AtomicCommand("hget", "a").apply(to: &value, Self.context) == .text("x"))
     }
 
     @Test("find and count lines wherever they begin")
     func lines() {
         for count in 0..<40 {
-            let elements = (0..<count).map { Element(Array(repeating: 120, count: $0 % 11)) }
+            let elements = (0..<count).map {
+                CollectionElement(Array(repeating: 120, count: $0 % 11))
+            }
             let text = CollectionText.encode(elements)
             #expect(CollectionText.count(text) == count)
             let end = CollectionText.end(ofFirst: min(3, count), in: text)

@@ -10,13 +10,13 @@ struct OperationTests {
     /// Applies commands one after the other, and gives back the last reply and what is left.
     private static func apply(
         _ commands: String..., to text: String? = nil, limit: Int = 100
-    ) -> (reply: OperationReply, value: StoredValue?) {
+    ) -> (reply: CommandReply, value: StoredValue?) {
         var value = text.map { StoredValue(Array($0.utf8)) }
-        var reply = OperationReply.null
+        var reply = CommandReply.null
         for command in commands {
             let words = command.split(separator: " ").map { Array($0.utf8) }
-            reply = Operation(words).apply(
-                to: &value, Operation.Context(now: now, longestValue: limit))
+            reply = AtomicCommand(words).apply(
+                to: &value, AtomicCommand.Context(now: now, maxValueSize: limit))
         }
         return (reply, value)
     }
@@ -25,11 +25,11 @@ struct OperationTests {
     func growsInPlace() {
         for isRead in [false, true] {
             var value = Self.apply("rpush a b").value
-            let context = Operation.Context(now: Self.now, longestValue: 40)
-            var replies: [OperationReply] = []
+            let context = AtomicCommand.Context(now: Self.now, maxValueSize: 40)
+            var replies: [CommandReply] = []
             for words in ["rpush c d", "lpush e f", "rpush \(String(repeating: "x", count: 40))"] {
-                if isRead { value?.unfold() }
-                let operation = Operation(words.split(separator: " ").map { Array($0.utf8) })
+                if isRead { value?.parse() }
+                let operation = AtomicCommand(words.split(separator: " ").map { Array($0.utf8) })
                 replies.append(operation.apply(to: &value, context))
             }
             #expect(replies.prefix(2) == [.integer(4), .integer(6)])
@@ -37,12 +37,12 @@ struct OperationTests {
                 Issue.record("\(replies[2])")
                 return
             }
-            let all = Operation("lrange", "0", "-1").apply(to: &value, context)
+            let all = AtomicCommand("lrange", "0", "-1").apply(to: &value, context)
             #expect(all == .array("feabcd".map { .text(String($0)) }))
         }
         var text: StoredValue? = StoredValue(Array("x".utf8))
-        let reply = Operation("rpush", "a").apply(
-            to: &text, Operation.Context(now: Self.now, longestValue: 40))
+        let reply = AtomicCommand("rpush", "a").apply(
+            to: &text, AtomicCommand.Context(now: Self.now, maxValueSize: 40))
         guard case .error = reply else {
             Issue.record("a text is no list")
             return
@@ -52,7 +52,7 @@ struct OperationTests {
     @Test(
         "counters",
         arguments: [
-            ("incr", nil, OperationReply.integer(1), "1"), ("incr", "41", .integer(42), "42"),
+            ("incr", nil, CommandReply.integer(1), "1"), ("incr", "41", .integer(42), "42"),
             ("decrby 5", "3", .integer(-2), "-2"), ("incrby -7", "7", .integer(0), "0"),
             ("incrbyfloat 0.1", "10.5", .text("10.6"), "10.6"),
             ("incrbyfloat 0.2", "0.1", .text("0.3"), "0.3"),
@@ -65,7 +65,7 @@ struct OperationTests {
             ("incrbyfloat 1e20", "0", .text("100000000000000000000"), "100000000000000000000"),
             ("incrbyfloat -0.00001", "0", .text("-0.00001"), "-0.00001"),
         ])
-    func counters(_ command: String, _ before: String?, _ reply: OperationReply, _ after: String) {
+    func counters(_ command: String, _ before: String?, _ reply: CommandReply, _ after: String) {
         let result = Self.apply(command, to: before)
         #expect(result.reply == reply)
         #expect(result.value?.bytes == Array(after.utf8))
@@ -93,7 +93,7 @@ struct OperationTests {
     @Test(
         "SET with conditions",
         arguments: [
-            ("set new NX", nil as String?, OperationReply.ok, "new" as String?),
+            ("set new NX", nil as String?, CommandReply.ok, "new" as String?),
             ("set new NX", "old", .null, "old"),
             ("set new XX", nil, .null, nil), ("set new xx", "old", .ok, "new"),
             ("set new IFEQ old", "old", .ok, "new"), ("set new IFEQ other", "old", .null, "old"),
@@ -103,8 +103,7 @@ struct OperationTests {
             ("getset new", "old", .text("old"), "new"), ("getdel", "old", .text("old"), nil),
             ("delifeq old", "old", .integer(1), nil), ("delifeq other", "old", .integer(0), "old"),
         ])
-    func conditions(_ command: String, _ before: String?, _ reply: OperationReply, _ after: String?)
-    {
+    func conditions(_ command: String, _ before: String?, _ reply: CommandReply, _ after: String?) {
         let result = Self.apply(command, to: before)
         #expect(result.reply == reply)
         #expect(result.value?.bytes == after.map { Array($0.utf8) })
@@ -132,7 +131,7 @@ struct OperationTests {
     @Test(
         "lifetimes",
         arguments: [
-            ("expire 10", OperationReply.integer(1), 1_010_000 as Int64?),
+            ("expire 10", CommandReply.integer(1), 1_010_000 as Int64?),
             ("pexpire 10 NX", .integer(1), 1_000_010), ("expire 10 XX", .integer(0), nil),
             ("expire 10 GT", .integer(0), nil), ("expire 10 LT", .integer(1), 1_010_000),
             ("expireat 2000", .integer(1), 2_000_000),
@@ -141,7 +140,7 @@ struct OperationTests {
             ("set new EX 2", .ok, 1_002_000), ("setex 2 new", .ok, 1_002_000),
             ("psetex 2 new", .ok, 1_000_002), ("set new NX PX 30000", .null, nil),
         ])
-    func lifetimes(_ command: String, _ reply: OperationReply, _ expiry: Int64?) {
+    func lifetimes(_ command: String, _ reply: CommandReply, _ expiry: Int64?) {
         let result = Self.apply(command, to: "old")
         #expect(result.reply == reply)
         #expect(result.value?.expiry == expiry.map { WallTime(milliseconds: $0) })

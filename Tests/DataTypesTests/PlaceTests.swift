@@ -6,13 +6,14 @@ import Testing
 @Suite("Places, estimates and common text")
 struct PlaceTests {
     private static func run(_ commands: String) -> String {
-        var space = Workspace([:], .init(now: WallTime(milliseconds: 1), longestValue: 1 << 20))
-        var reply = OperationReply.null
+        var space = TransactionContext(
+            [:], .init(now: WallTime(milliseconds: 1), maxValueSize: 1 << 20))
+        var reply = CommandReply.null
         for command in commands.split(separator: ";") {
             let words = command.split(separator: " ").map { Array($0.utf8) }
             reply = space.perform(words)
-            while case .keys(let keys)? = space.need {
-                space = Workspace(
+            while case .keys(let keys)? = space.missingInput {
+                space = TransactionContext(
                     space.values.merging(keys.map { ($0, nil) }) { first, _ in first },
                     space.context)
                 reply = space.perform(words)

@@ -13,7 +13,7 @@ struct RedisDumpTests {
     }
 
     private static func decode(_ bytes: [UInt8]) -> String? {
-        RedisDump.decode(bytes, longest: 1 << 20).map {
+        RedisDump.decode(bytes, maxSize: 1 << 20).map {
             "\($0.contentType.redisName) \(String(decoding: $0.bytes, as: UTF8.self))"
         }
     }
@@ -76,7 +76,7 @@ struct RedisDumpTests {
         ]
         for value in values {
             let dump = try #require(RedisDump.encoded(value))
-            #expect(RedisDump.decode(dump, longest: 1000) == value)
+            #expect(RedisDump.decode(dump, maxSize: 1000) == value)
         }
         #expect(RedisDump.encoded(StoredValue([], .stream)) == nil)
     }
@@ -87,7 +87,7 @@ struct RedisDumpTests {
         for (dump, _) in Self.dumps {
             let content = Array(Self.bytes(dump).dropLast(10))
             for count in 1..<content.count {
-                _ = RedisDump.decode(Self.sealed(Array(content.prefix(count))), longest: 1000)
+                _ = RedisDump.decode(Self.sealed(Array(content.prefix(count))), maxSize: 1000)
             }
             for _ in 0..<2_000 {
                 var changed = content
@@ -95,24 +95,24 @@ struct RedisDumpTests {
                     let place = Int.random(in: changed.indices, using: &dice)
                     changed[place] = UInt8.random(in: 0...255, using: &dice)
                 }
-                let value = RedisDump.decode(Self.sealed(changed), longest: 1000)
+                let value = RedisDump.decode(Self.sealed(changed), maxSize: 1000)
                 #expect(value?.bytes.count ?? 0 <= 1000)
             }
             var broken = Self.bytes(dump)
             broken[broken.count - 1] ^= 1
-            #expect(RedisDump.decode(broken, longest: 1000) == nil)
+            #expect(RedisDump.decode(broken, maxSize: 1000) == nil)
         }
-        #expect(RedisDump.decode(Self.bytes(Self.dumps[2].dump), longest: 100) == nil)
+        #expect(RedisDump.decode(Self.bytes(Self.dumps[2].dump), maxSize: 100) == nil)
     }
 
     @Test("RESTORE writes over nothing unless it is told to, and can set an expiry")
     func restore() {
         let dump = Self.bytes(Self.dumps[0].dump)
-        let context = Operation.Context(now: WallTime(milliseconds: 50), longestValue: 1000)
+        let context = AtomicCommand.Context(now: WallTime(milliseconds: 50), maxValueSize: 1000)
         func restore(_ value: inout StoredValue?, _ words: String...) -> String {
             let lifetime = Array(words[0].utf8)
             let options = words.dropFirst().map { Array($0.utf8) }
-            let restore = Operation([Array("restore".utf8), lifetime, dump] + options)
+            let restore = AtomicCommand([Array("restore".utf8), lifetime, dump] + options)
             return restore.apply(to: &value, context).text()
         }
         var value: StoredValue?

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 @testable import GrepvineDataTypes
 
-extension OperationReply {
+extension CommandReply {
     /// For people: elements with a space between them, `-` for nothing.
     func text(brackets: Bool = true) -> String {
         switch self {
@@ -10,7 +10,7 @@ extension OperationReply {
         case .null: return "-"
         case .status(let text), .error(let text): return text
         case .integer(let number): return "\(number)"
-        case .double(let number): return number.shortest
+        case .double(let number): return number.shortestText
         case .bytes(let bytes): return String(decoding: bytes, as: UTF8.self)
         case .array, .map, .pairs, .streams, .set:
             let text = elements.map { $0.text(brackets: brackets) }.joined(separator: " ")

@@ -15,10 +15,10 @@ struct WorkspaceTests {
         for key in ["a", "b", "c", "d", "e"] as [Key] { values[key] = .some(nil) }
         var time = now
         return commands.split(separator: ";").map { command in
-            var space = Workspace(
-                values, Operation.Context(now: time, longestValue: 10_000))
+            var space = TransactionContext(
+                values, AtomicCommand.Context(now: time, maxValueSize: 10_000))
             let reply = space.perform(command.split(separator: " ").map { Array($0.utf8) })
-            #expect(space.need == nil)
+            #expect(space.missingInput == nil)
             values = space.values
             time = time + .seconds(1)
             return reply.text()
@@ -33,10 +33,10 @@ struct WorkspaceTests {
 
     @Test("what a key holds that nobody has read is asked for")
     func needs() {
-        let context = Operation.Context(now: Self.now, longestValue: 100)
-        var space = Workspace([:], context)
+        let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)
+        var space = TransactionContext([:], context)
         _ = space.perform(["zunionstore", "a", "2", "b", "c"].map { Array($0.utf8) })
-        #expect(space.need == .keys(["b", "c"]))
+        #expect(space.missingInput == .keys(["b", "c"]))
     }
 
     @Test(
@@ -153,8 +153,8 @@ struct WorkspaceTests {
         let places = { (command: String) throws -> [Int] in
             let words = command.split(separator: " ").map { Array($0.utf8) }
             let name = String(decoding: words[0], as: UTF8.self)
-            let spec = try #require(Workspace.commands.first { $0.name == name })
-            return Array(spec.keys.further.places(in: words.count) { words[$0] })
+            let spec = try #require(TransactionContext.commands.first { $0.name == name })
+            return Array(spec.keys.movable.positions(in: words.count) { words[$0] })
         }
         #expect(try places("xreadgroup GROUP streams me STREAMS a b > >") == [5, 6])
         #expect(try places("xread BLOCK 0 streams a b 0 0") == [4, 5])
@@ -166,14 +166,14 @@ struct WorkspaceTests {
 
     @Test("XREAD remembers which entry was the latest when it began")
     func latest() {
-        let context = Operation.Context(now: Self.now, longestValue: 1000)
+        let context = AtomicCommand.Context(now: Self.now, maxValueSize: 1000)
         let nothing: StoredValue? = nil
-        var space = Workspace(["a": nothing], context)
+        var space = TransactionContext(["a": nothing], context)
         _ = space.perform(["xadd", "a", "5-1", "f", "1"].map { Array($0.utf8) })
         let command = ["xread", "BLOCK", "0", "STREAMS", "a", "$"].map { Array($0.utf8) }
         #expect(space.perform(command) == .null)
-        #expect(space.rephrased == command.dropLast() + [Array("5-1".utf8)])
+        #expect(space.rewrittenCommand == command.dropLast() + [Array("5-1".utf8)])
         _ = space.perform(["xadd", "a", "5-2", "f", "2"].map { Array($0.utf8) })
-        #expect(space.perform(space.rephrased ?? []).text() == "[a [[5-2 [f 2]]]]")
+        #expect(space.perform(space.rewrittenCommand ?? []).text() == "[a [[5-2 [f 2]]]]")
     }
 }

@@ -12,7 +12,7 @@ struct CommitRecordTests {
 
     private static let whole = CommitRecord(
         id: CommitRecord.ID(
-            partition: Partition(number: 1023), place: .max,
+            partition: Partition(number: 1023), index: .max,
             ballot: Version(clock: HybridClock(rawValue: 9), origin: 3)),
         records: [
             record("one", 9),
@@ -28,7 +28,7 @@ struct CommitRecordTests {
     func keys() {
         for partition in Partition.all {
             let id = CommitRecord.ID(
-                partition: partition, place: 1, ballot: Self.whole.id.ballot)
+                partition: partition, index: 1, ballot: Self.whole.id.ballot)
             guard Partition(of: id.key) == partition else {
                 Issue.record("\(id.key) for \(partition)")
                 return

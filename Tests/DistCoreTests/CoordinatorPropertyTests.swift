@@ -36,7 +36,9 @@ struct CoordinatorPropertyTests {
                     held[owner].insert(version)
                     reply = .accepted
                 } else if held[owner].contains(version) {
-                    reply = Bool.random(using: &generator) ? .accepted : .forgotten(stored[owner])
+                    reply =
+                        Bool.random(using: &generator)
+                        ? .accepted : .supersededMayHaveHeld(stored[owner])
                 } else {
                     reply = .superseded(stored[owner])
                 }
@@ -69,16 +71,16 @@ struct CoordinatorPropertyTests {
         func take(_ step: WriteCoordinator.Step) {
             switch step {
             case .wait: break
-            case .store: Issue.record("this node is no owner")
+            case .storeLocally: Issue.record("this node is no owner")
             case .finish(let outcome): ends.append(outcome)
-            case .restamp(let above):
+            case .retry(let above):
                 #expect(ends.isEmpty)
                 // No read can have returned what is written anew (W2).
                 let holders = replicas.held.count { $0.contains(write.version) }
-                #expect(level == .one || holders < Consistency.quorum.needed(of: count))
+                #expect(level == .one || holders < Consistency.quorum.repliesNeeded(of: count))
                 let next = Version(
                     clock: HybridClock(rawValue: above.clock.rawValue + 1), origin: 7)
-                write.restarted(version: next)
+                write.startAttempt(version: next)
                 sent.insert(next)
                 replicas.deliver(next, using: &generator)
             }
@@ -91,14 +93,14 @@ struct CoordinatorPropertyTests {
             let holders = replicas.held.count { $0.contains(write.version) }
             #expect(write.holders.count <= holders)
         }
-        take(write.expire())
+        take(write.fail())
         #expect(ends.count == 1)
-        take(write.expire())
+        take(write.fail())
         #expect(ends.count == 1)
         let holders = { (version: Version) in replicas.held.count { $0.contains(version) } }
         switch ends.first {
         case .written(let version, let acks):
-            #expect(acks >= max(1, level.needed(of: count)))
+            #expect(acks >= max(1, level.repliesNeeded(of: count)))
             #expect(replicas.stored.count { $0 >= version } >= acks)
         case .failed(let shortfall) where shortfall.isDefinite:
             #expect(sent.allSatisfy { holders($0) == 0 })
@@ -119,22 +121,22 @@ struct CoordinatorPropertyTests {
         let recovering = (0..<count).map { _ in Int.random(in: 0..<8, using: &generator) == 0 }
         // What a quorum held before the owners in recovery lost it.
         let sorted = stored.sorted(by: >)
-        let acknowledged = sorted[max(1, Consistency.quorum.needed(of: count)) - 1]
+        let acknowledged = sorted[max(1, Consistency.quorum.repliesNeeded(of: count)) - 1]
         for owner in 0..<count where recovering[owner] && Bool.random(using: &generator) {
             stored[owner] = 0
         }
         var read = ReadCoordinator(owners: nodes(count), level: level)
         var ends: [ReadCoordinator.Outcome] = []
         enum Pending {
-            case ask(ReadCoordinator.Ask)
+            case ask(ReadCoordinator.ReplicaRequest)
             case writeBack(Version, NodeID)
         }
         var pending = read.start().map(Pending.ask)
         func take(_ step: ReadCoordinator.Step) {
             switch step {
             case .wait: break
-            case .ask(let asks): pending += asks.map(Pending.ask)
-            case .writeBack(let answer, let owners):
+            case .send(let asks): pending += asks.map(Pending.ask)
+            case .readRepair(let answer, let owners):
                 #expect(answer.record(of: "k") != nil)
                 pending += owners.map { Pending.writeBack(answer.version, $0) }
             case .finish(let outcome): ends.append(outcome)
@@ -156,15 +158,15 @@ struct CoordinatorPropertyTests {
                 if luck > 8, let hedge = read.hedge() { pending.append(.ask(hedge)) }
             case .writeBack(let version, let owner):
                 guard luck > 1 else {
-                    if luck == 0 { take(read.wroteBack(version, to: owner, .failed)) }
+                    if luck == 0 { take(read.repairCompleted(version, on: owner, .failed)) }
                     continue
                 }
                 stored[Int(owner.low)] = max(
                     stored[Int(owner.low)], Int(version.clock.rawValue))
-                take(read.wroteBack(version, to: owner, .held))
+                take(read.repairCompleted(version, on: owner, .held))
             }
         }
-        take(read.expire())
+        take(read.timeOut())
         #expect(ends.count == 1)
         guard let end = ends.first else { return }
         let found: Int
@@ -178,16 +180,18 @@ struct CoordinatorPropertyTests {
         #expect(found == 2 ? end == .tombstone(version(2)) : true)
         guard level != .one else { return }
         #expect(found >= acknowledged)
-        #expect(stored.count { $0 >= found } >= level.needed(of: count))
+        #expect(stored.count { $0 >= found } >= level.repliesNeeded(of: count))
     }
 
     /// Version 0 is absence, 2 a tombstone, all others values.
-    private static func answer(_ clock: Int, _ whole: Bool, _ isRecovering: Bool) -> ReadAnswer {
+    private static func answer(_ clock: Int, _ whole: Bool, _ isRecovering: Bool)
+        -> ReplicaReadReply
+    {
         switch clock {
         case 0: .absent(isRecovering: isRecovering)
-        case 2: ReadAnswer(version: version(2), state: .tombstone, isRecovering: isRecovering)
+        case 2: ReplicaReadReply(version: version(2), state: .tombstone, isRecovering: isRecovering)
         default:
-            ReadAnswer(
+            ReplicaReadReply(
                 Record(key: "k", version: version(clock), value: [1]),
                 at: WallTime(milliseconds: 0), withValue: whole, isRecovering: isRecovering)
         }

@@ -32,9 +32,9 @@ struct FailureOutcomeTests {
 
     @Test("a write that fails only for lack of memory names the node and the limit")
     func memoryLimit() {
-        let shortfall = Shortfall(
+        let shortfall = QuorumFailure(
             code: .overloaded, level: .quorum, reached: 0, needed: 1, owners: 1,
-            missing: [node(0)], isDefinite: true, version: .zero, full: [node(0)])
+            missing: [node(0)], isDefinite: true, version: .zero, outOfMemory: [node(0)])
         #expect(
             shortfall.failure { _ in "a" }.message
                 == "node a reached its memory or disk limit (--max-memory); nothing was written")

@@ -11,40 +11,40 @@ struct HedgingTests {
         ])
     func tail(_ fastest: Int, _ width: Int) {
         var generator = SeededGenerator(seed: UInt64(fastest + width))
-        var tail = TailLatency()
+        var tail = TailLatencyEstimator()
         var beyond = 0
         for step in 0..<40_000 {
             let time = Duration.microseconds(Int.random(in: 0..<width, using: &generator) + fastest)
             if step >= 20_000, time > tail.value { beyond += 1 }
-            tail.note(time)
+            tail.record(time)
         }
         #expect((0.035...0.065).contains(Double(beyond) / 20_000))
     }
 
     @Test("the tail is never below a millisecond, and follows a peer that becomes slow")
     func bounds() {
-        var tail = TailLatency()
-        for _ in 0..<2000 { tail.note(.microseconds(30)) }
-        #expect(tail.value == TailLatency.floor)
-        for _ in 0..<40 { tail.exceeded() }
+        var tail = TailLatencyEstimator()
+        for _ in 0..<2000 { tail.record(.microseconds(30)) }
+        #expect(tail.value == TailLatencyEstimator.minEstimate)
+        for _ in 0..<40 { tail.recordSlowReply() }
         #expect(tail.value > .seconds(1))
-        for _ in 0..<400 { tail.exceeded() }
+        for _ in 0..<400 { tail.recordSlowReply() }
         #expect(tail.value <= .seconds(10))
     }
 
     @Test("one read in twenty may be hedged in the long run, ten at once after a quiet time")
     func budget() {
         var budget = HedgeBudget()
-        let atOnce = (0..<100).filter { _ in budget.spend() }.count
+        let atOnce = (0..<100).filter { _ in budget.tryAcquire() }.count
         #expect(atOnce == 10)
         var spent = 0
         for _ in 0..<10_000 {
-            budget.earn()
-            if budget.spend() { spent += 1 }
+            budget.recordRequest()
+            if budget.tryAcquire() { spent += 1 }
         }
         #expect(spent == 500)
-        for _ in 0..<10_000 { budget.earn() }
-        let afterQuiet = (0..<100).filter { _ in budget.spend() }.count
+        for _ in 0..<10_000 { budget.recordRequest() }
+        let afterQuiet = (0..<100).filter { _ in budget.tryAcquire() }.count
         #expect(afterQuiet == 10)
     }
 }

@@ -21,7 +21,7 @@ struct KeyringTests {
             (.use(Self.b), [Self.a, Self.b], Self.b), (.remove(Self.a), [Self.b], Self.b),
         ] {
             let next = try ring.changed(
-                by: KeyringChange(operation, base: ring.version), unconfirmed: [])
+                by: KeyringChange(operation, expectedVersion: ring.version), unconfirmed: [])
             #expect(next.version > ring.version)
             #expect(next.version.number == ring.version.number + 1)
             #expect(next.keys == keys)
@@ -34,7 +34,7 @@ struct KeyringTests {
     func repetition() throws {
         let ring = try Self.ring([Self.a, Self.b], Self.a)
         for operation in [KeyringChange.Operation.add(Self.b), .use(Self.a)] {
-            let change = KeyringChange(operation, base: ring.version)
+            let change = KeyringChange(operation, expectedVersion: ring.version)
             #expect(try ring.changed(by: change, unconfirmed: ["n2"]) == ring)
         }
     }
@@ -42,14 +42,14 @@ struct KeyringTests {
     @Test("a change is refused with its reason, and the primary key cannot be removed")
     func refusals() throws {
         let full = try Self.ring([Self.a, Self.b, Self.c], Self.b)
-        let cases: [(KeyringChange.Operation, [String], KeyringRefusal)] = [
+        let cases: [(KeyringChange.Operation, [String], KeyringChangeError)] = [
             (.add(Self.d), [], .full), (.use(Self.d), [], .noSuchKey(Self.d)),
             (.remove(Self.d), [], .noSuchKey(Self.d)), (.remove(Self.b), [], .isPrimary(Self.b)),
             (.use(Self.a), ["n2"], .unconfirmed(["n2"])),
             (.remove(Self.a), ["n2", "n3"], .unconfirmed(["n2", "n3"])),
         ]
         for (operation, unconfirmed, refusal) in cases {
-            let change = KeyringChange(operation, base: full.version)
+            let change = KeyringChange(operation, expectedVersion: full.version)
             #expect(throws: refusal) { try full.changed(by: change, unconfirmed: unconfirmed) }
         }
     }
@@ -57,10 +57,10 @@ struct KeyringTests {
     @Test("force goes on without confirmation, and over nothing else")
     func force() throws {
         let ring = try Self.ring([Self.a, Self.b], Self.a)
-        let use = KeyringChange(.use(Self.b), base: ring.version, isForced: true)
+        let use = KeyringChange(.use(Self.b), expectedVersion: ring.version, isForced: true)
         #expect(try ring.changed(by: use, unconfirmed: ["n2"]).primary == Self.b)
-        let remove = KeyringChange(.remove(Self.a), base: ring.version, isForced: true)
-        #expect(throws: KeyringRefusal.isPrimary(Self.a)) {
+        let remove = KeyringChange(.remove(Self.a), expectedVersion: ring.version, isForced: true)
+        #expect(throws: KeyringChangeError.isPrimary(Self.a)) {
             try ring.changed(by: remove, unconfirmed: [])
         }
     }
@@ -68,14 +68,14 @@ struct KeyringTests {
     @Test("a change of another version is refused, so a recorded one cannot be played again (S6)")
     func replay() throws {
         let ring = try Self.ring([Self.a], Self.a, number: 0)
-        let change = KeyringChange(.add(Self.b), base: ring.version)
+        let change = KeyringChange(.add(Self.b), expectedVersion: ring.version)
         let next = try ring.changed(by: change, unconfirmed: [])
-        #expect(throws: KeyringRefusal.changedMeanwhile) {
+        #expect(throws: KeyringChangeError.versionMismatch) {
             try next.changed(by: change, unconfirmed: [])
         }
         // Equal numbers are not enough.
         let other = try Self.ring([Self.c], Self.c, number: 0)
-        #expect(throws: KeyringRefusal.changedMeanwhile) {
+        #expect(throws: KeyringChangeError.versionMismatch) {
             try other.changed(by: change, unconfirmed: [])
         }
     }
@@ -102,9 +102,9 @@ struct KeyringTests {
     @Test("two rings share what seals if they can, else the newest common key, else none")
     func common() throws {
         let ring = try Self.ring([Self.a, Self.b, Self.c], Self.b)
-        #expect(ring.common(with: [Self.a, Self.b]) == Self.b)
-        #expect(ring.common(with: [Self.a, Self.c]) == Self.c)
-        #expect(ring.common(with: [Self.d]) == nil)
+        #expect(ring.sharedKey(with: [Self.a, Self.b]) == Self.b)
+        #expect(ring.sharedKey(with: [Self.a, Self.c]) == Self.c)
+        #expect(ring.sharedKey(with: [Self.d]) == nil)
     }
 
     @Test("the name of a key is eight hexadecimal digits, both ways")

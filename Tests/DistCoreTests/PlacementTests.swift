@@ -19,7 +19,7 @@ struct Loads {
 }
 
 func formed(_ members: [Member], replicas: Int = 3) -> Topology {
-    Topology.forming(
+    Topology.initial(
         cluster: "test", clusterID: NodeID(high: 1, low: 1), members: members, replicas: replicas)
 }
 

@@ -7,12 +7,12 @@ struct ReadCoordinatorTests {
         Record(key: "k", version: version(clock), value: [UInt8(clock)])
     }
 
-    private static func whole(_ clock: Int, isRecovering: Bool = false) -> ReadAnswer {
-        ReadAnswer(record(clock), at: .init(milliseconds: 0), isRecovering: isRecovering)
+    private static func whole(_ clock: Int, isRecovering: Bool = false) -> ReplicaReadReply {
+        ReplicaReadReply(record(clock), at: .init(milliseconds: 0), isRecovering: isRecovering)
     }
 
-    private static func bare(_ clock: Int, isRecovering: Bool = false) -> ReadAnswer {
-        ReadAnswer(version: version(clock), state: .value, isRecovering: isRecovering)
+    private static func bare(_ clock: Int, isRecovering: Bool = false) -> ReplicaReadReply {
+        ReplicaReadReply(version: version(clock), state: .value, isRecovering: isRecovering)
     }
 
     private static func read(_ level: Consistency, owners: Int = 3) -> ReadCoordinator {
@@ -21,8 +21,8 @@ struct ReadCoordinatorTests {
         return read
     }
 
-    private static func ask(_ owner: Int, value: Bool) -> ReadCoordinator.Ask {
-        ReadCoordinator.Ask(owner: node(owner), wantsValue: value)
+    private static func ask(_ owner: Int, value: Bool) -> ReadCoordinator.ReplicaRequest {
+        ReadCoordinator.ReplicaRequest(owner: node(owner), wantsValue: value)
     }
 
     @Test(
@@ -39,7 +39,7 @@ struct ReadCoordinatorTests {
         #expect(read.receive(Self.bare(4), from: node(1)) == .wait)
         #expect(
             read.receive(Self.whole(4), from: node(0)) == .finish(.value(Self.record(4))))
-        #expect(read.repairs == nil)
+        #expect(read.backgroundRepairs == nil)
         #expect(!read.mayBeStale)
     }
 
@@ -47,10 +47,10 @@ struct ReadCoordinatorTests {
     func givesWay() {
         var read = Self.read(.quorum)
         #expect(read.receive(Self.whole(4), from: node(0)) == .wait)
-        #expect(read.giveWay() == .wait, "nobody has refused")
+        #expect(read.abortOnConflict() == .wait, "nobody has refused")
         #expect(
-            read.receive(.refused(.conflict), from: node(1)) == .ask([Self.ask(2, value: false)]))
-        guard case .finish(.failed(let shortfall)) = read.giveWay() else {
+            read.receive(.refused(.conflict), from: node(1)) == .send([Self.ask(2, value: false)]))
+        guard case .finish(.failed(let shortfall)) = read.abortOnConflict() else {
             Issue.record("it waits on")
             return
         }
@@ -63,11 +63,11 @@ struct ReadCoordinatorTests {
         var read = Self.read(.quorum)
         #expect(read.receive(Self.whole(4), from: node(0)) == .wait)
         #expect(
-            read.receive(Self.bare(6), from: node(1)) == .ask([Self.ask(1, value: true)]))
+            read.receive(Self.bare(6), from: node(1)) == .send([Self.ask(1, value: true)]))
         #expect(read.receive(Self.bare(6), from: node(1)) == .wait, "a repeated version")
         #expect(
             read.receive(Self.whole(6), from: node(1))
-                == .writeBack(Self.whole(6), to: [node(0)]))
+                == .readRepair(Self.whole(6), to: [node(0)]))
         #expect(Self.held(6, &read, at: 0) == .finish(.value(Self.record(6))))
         #expect(Self.held(6, &read, at: 0) == .wait)
     }
@@ -75,7 +75,7 @@ struct ReadCoordinatorTests {
     private static func held(
         _ clock: Int, _ read: inout ReadCoordinator, at owner: Int
     ) -> ReadCoordinator.Step {
-        read.wroteBack(version(clock), to: node(owner), .held)
+        read.repairCompleted(version(clock), on: node(owner), .held)
     }
 
     @Test("an owner that has something newer and never held the version counts for nothing (W2)")
@@ -83,30 +83,30 @@ struct ReadCoordinatorTests {
         var read = Self.read(.quorum)
         _ = read.receive(Self.whole(6), from: node(0))
         _ = read.receive(Self.bare(4), from: node(1))
-        let step = read.wroteBack(version(6), to: node(1), .overtaken(version(9)))
-        #expect(step == .ask([Self.ask(1, value: true)]))
+        let step = read.repairCompleted(version(6), on: node(1), .superseded(version(9)))
+        #expect(step == .send([Self.ask(1, value: true)]))
         #expect(
             read.receive(Self.whole(9), from: node(1))
-                == .writeBack(Self.whole(9), to: [node(0)]))
+                == .readRepair(Self.whole(9), to: [node(0)]))
         #expect(Self.held(6, &read, at: 0) == .wait, "of the version before")
         #expect(Self.held(9, &read, at: 0) == .finish(.value(Self.record(9))))
     }
 
     @Test("what an owner let go of hides what is not newer, and nothing is written back (E1)")
     func evicted() {
-        let limit = ReadAnswer.evicted(upTo: version(4).clock)
+        let limit = ReplicaReadReply.evicted(upTo: version(4).clock)
         for old in [Self.whole(3), Self.whole(4), .absent()] {
             var read = Self.read(.quorum)
             #expect(read.receive(old, from: node(0)) == .wait)
             #expect(read.receive(limit, from: node(1)) == .finish(.evicted(limit.version)))
-            #expect(read.repairs == nil)
+            #expect(read.backgroundRepairs == nil)
         }
         var read = Self.read(.quorum)
         #expect(read.receive(limit, from: node(0)) == .wait)
-        #expect(read.receive(Self.bare(5), from: node(1)) == .ask([Self.ask(1, value: true)]))
+        #expect(read.receive(Self.bare(5), from: node(1)) == .send([Self.ask(1, value: true)]))
         #expect(
             read.receive(Self.whole(5), from: node(1))
-                == .writeBack(Self.whole(5), to: [node(0)]))
+                == .readRepair(Self.whole(5), to: [node(0)]))
         #expect(Self.held(5, &read, at: 0) == .finish(.value(Self.record(5))))
     }
 
@@ -116,7 +116,7 @@ struct ReadCoordinatorTests {
         _ = read.receive(Self.whole(4), from: node(0))
         _ = read.receive(Self.bare(6), from: node(1))
         #expect(
-            read.receive(.unreachable, from: node(1)) == .ask([Self.ask(2, value: false)]))
+            read.receive(.unreachable, from: node(1)) == .send([Self.ask(2, value: false)]))
         #expect(read.receive(Self.bare(4), from: node(2)) == .finish(.value(Self.record(4))))
     }
 
@@ -126,14 +126,14 @@ struct ReadCoordinatorTests {
         _ = read.receive(Self.whole(6), from: node(0))
         #expect(
             read.receive(Self.bare(4), from: node(1))
-                == .writeBack(Self.whole(6), to: [node(1)]))
+                == .readRepair(Self.whole(6), to: [node(1)]))
         #expect(
-            read.wroteBack(version(6), to: node(1), .failed)
-                == .writeBack(Self.whole(6), to: [node(2)]))
+            read.repairCompleted(version(6), on: node(1), .failed)
+                == .readRepair(Self.whole(6), to: [node(2)]))
         var other = read
         #expect(Self.held(6, &read, at: 2) == .finish(.value(Self.record(6))))
-        #expect(read.repairs?.owners == [node(1)])
-        let end = other.wroteBack(version(6), to: node(2), .failed)
+        #expect(read.backgroundRepairs?.owners == [node(1)])
+        let end = other.repairCompleted(version(6), on: node(2), .failed)
         guard case .finish(.failed(let shortfall)) = end else {
             Issue.record("no end")
             return
@@ -148,8 +148,8 @@ struct ReadCoordinatorTests {
         #expect(read.receive(Self.whole(4), from: node(0)) == .finish(.value(Self.record(4))))
         #expect(read.mayBeStale)
         #expect(read.receive(Self.whole(6), from: node(1)) == .wait)
-        #expect(read.repairs?.owners == [node(0)])
-        #expect(read.repairs?.answer == Self.whole(6))
+        #expect(read.backgroundRepairs?.owners == [node(0)])
+        #expect(read.backgroundRepairs?.reply == Self.whole(6))
         #expect(!Self.read(.one, owners: 1).mayBeStale)
     }
 
@@ -164,7 +164,7 @@ struct ReadCoordinatorTests {
     @Test("an owner behind what the reader knows of is passed over for all others (R4)")
     func atLeast() {
         var (read, step) = Self.behind()
-        #expect(step == .ask([Self.ask(1, value: true), Self.ask(2, value: true)]))
+        #expect(step == .send([Self.ask(1, value: true), Self.ask(2, value: true)]))
         #expect(read.receive(Self.whole(4), from: node(1)) == .wait)
         #expect(read.receive(Self.whole(7), from: node(2)) == .finish(.value(Self.record(7))))
         var known = ReadCoordinator(owners: nodes(3), level: .one, atLeast: version(6))
@@ -199,8 +199,8 @@ struct ReadCoordinatorTests {
         for (settled, isRecovering, isGone) in cases {
             var read = ReadCoordinator(owners: nodes(3), level: .one, atLeast: version(6))
             _ = read.start()
-            let answer = ReadAnswer.absent(
-                settled: version(settled).clock, isRecovering: isRecovering)
+            let answer = ReplicaReadReply.absent(
+                stablePoint: version(settled).clock, isRecovering: isRecovering)
             let step = read.receive(answer, from: node(0))
             #expect((step == .finish(.absent)) == isGone, "\(settled), \(isRecovering)")
         }
@@ -208,20 +208,20 @@ struct ReadCoordinatorTests {
 
     @Test("an owner without its memory that took an old write does not bring it back (T4, R5)")
     func settledValue() {
-        let gone = ReadAnswer.absent(settled: version(4).clock)
+        let gone = ReplicaReadReply.absent(stablePoint: version(4).clock)
         for (level, owner) in [(Consistency.one, 1), (.quorum, 2)] {
             var read = Self.read(level)
             let next = read.receive(Self.whole(4, isRecovering: true), from: node(0))
-            #expect(next == .ask([Self.ask(owner, value: false)]))
+            #expect(next == .send([Self.ask(owner, value: false)]))
             if level == .quorum { #expect(read.receive(gone, from: node(1)) == .wait) }
             let step = read.receive(gone, from: node(owner))
             #expect(step == .finish(.absent))
-            #expect(read.repairs == nil)
+            #expect(read.backgroundRepairs == nil)
         }
         var read = Self.read(.quorum)
         _ = read.receive(gone, from: node(1))
         #expect(
-            read.receive(Self.whole(5), from: node(0)) == .writeBack(Self.whole(5), to: [node(1)]),
+            read.receive(Self.whole(5), from: node(0)) == .readRepair(Self.whole(5), to: [node(1)]),
             "what came later is no more gone than any other")
     }
 
@@ -244,7 +244,7 @@ struct ReadCoordinatorTests {
         }
         var deleted = ReadCoordinator(owners: nodes(2), level: .one, atLeast: version(6))
         _ = deleted.start()
-        let tombstone = ReadAnswer(version: version(8), state: .tombstone)
+        let tombstone = ReplicaReadReply(version: version(8), state: .tombstone)
         #expect(deleted.receive(tombstone, from: node(0)) == .finish(.tombstone(version(8))))
     }
 
@@ -254,12 +254,12 @@ struct ReadCoordinatorTests {
         _ = read.receive(Self.whole(4), from: node(0))
         #expect(
             read.receive(Self.bare(6, isRecovering: true), from: node(1))
-                == .ask([Self.ask(2, value: false)]))
+                == .send([Self.ask(2, value: false)]))
         #expect(
-            read.receive(Self.bare(4), from: node(2)) == .ask([Self.ask(1, value: true)]))
+            read.receive(Self.bare(4), from: node(2)) == .send([Self.ask(1, value: true)]))
         #expect(
             read.receive(Self.whole(6, isRecovering: true), from: node(1))
-                == .writeBack(Self.whole(6, isRecovering: true), to: [node(0), node(2)]))
+                == .readRepair(Self.whole(6, isRecovering: true), to: [node(0), node(2)]))
         #expect(Self.held(6, &read, at: 0) == .wait, "two who know must have held it")
         #expect(Self.held(6, &read, at: 2) == .finish(.value(Self.record(6))))
     }
@@ -268,11 +268,11 @@ struct ReadCoordinatorTests {
     func spread() {
         var read = Self.read(.quorum)
         _ = read.receive(Self.whole(6), from: node(0))
-        #expect(read.spread() == .wait)
+        #expect(read.hedgeRepair() == .wait)
         #expect(
-            read.receive(Self.bare(4), from: node(1)) == .writeBack(Self.whole(6), to: [node(1)]))
-        #expect(read.spread() == .writeBack(Self.whole(6), to: [node(2)]))
-        #expect(read.spread() == .wait)
+            read.receive(Self.bare(4), from: node(1)) == .readRepair(Self.whole(6), to: [node(1)]))
+        #expect(read.hedgeRepair() == .readRepair(Self.whole(6), to: [node(2)]))
+        #expect(read.hedgeRepair() == .wait)
         #expect(Self.held(6, &read, at: 2) == .finish(.value(Self.record(6))))
     }
 
@@ -292,12 +292,12 @@ struct ReadCoordinatorTests {
 
     @Test("absent, tombstone and expired are three answers")
     func nothings() {
-        let tombstone = ReadAnswer(version: version(5), state: .tombstone)
-        let expired = ReadAnswer(
+        let tombstone = ReplicaReadReply(version: version(5), state: .tombstone)
+        let expired = ReplicaReadReply(
             Record(key: "k", version: version(5), expiry: .init(milliseconds: 1)),
             at: .init(milliseconds: 1))
         for (answer, outcome) in [
-            (ReadAnswer.absent(), ReadCoordinator.Outcome.absent),
+            (ReplicaReadReply.absent(), ReadCoordinator.Outcome.absent),
             (tombstone, .tombstone(version(5))), (expired, .expired(version(5))),
         ] {
             var read = Self.read(.quorum)
@@ -308,21 +308,21 @@ struct ReadCoordinatorTests {
 
     @Test("absence never beats a value, and a tombstone goes back to who is behind")
     func absenceLoses() {
-        let tombstone = ReadAnswer(version: version(5), state: .tombstone)
+        let tombstone = ReplicaReadReply(version: version(5), state: .tombstone)
         var read = Self.read(.quorum)
         _ = read.receive(Self.whole(4), from: node(0))
-        #expect(read.receive(tombstone, from: node(1)) == .writeBack(tombstone, to: [node(0)]))
+        #expect(read.receive(tombstone, from: node(1)) == .readRepair(tombstone, to: [node(0)]))
         #expect(tombstone.record(of: "k") == .tombstone("k", version(5)))
         read = Self.read(.quorum)
         _ = read.receive(.absent(), from: node(0))
-        #expect(read.receive(Self.bare(4), from: node(1)) == .ask([Self.ask(1, value: true)]))
+        #expect(read.receive(Self.bare(4), from: node(1)) == .send([Self.ask(1, value: true)]))
     }
 
     @Test("owners that fail are replaced while there are others, then the read fails by name")
     func silence() {
         var read = Self.read(.quorum)
         #expect(
-            read.receive(.unreachable, from: node(0)) == .ask([Self.ask(2, value: true)]))
+            read.receive(.unreachable, from: node(0)) == .send([Self.ask(2, value: true)]))
         let step = read.receive(.notOwner(epoch: 8), from: node(2))
         guard case .finish(.failed(let shortfall)) = step else {
             Issue.record("no end but \(step)")
@@ -338,12 +338,12 @@ struct ReadCoordinatorTests {
     func timeout() {
         var read = Self.read(.all)
         _ = read.receive(Self.whole(4), from: node(0))
-        guard case .finish(.failed(let shortfall)) = read.expire() else {
+        guard case .finish(.failed(let shortfall)) = read.timeOut() else {
             Issue.record("no end")
             return
         }
         #expect(shortfall.code == .timedOut)
         #expect(shortfall.missing == [node(1), node(2)])
-        #expect(read.expire() == .wait)
+        #expect(read.timeOut() == .wait)
     }
 }

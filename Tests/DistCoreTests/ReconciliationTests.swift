@@ -35,7 +35,7 @@ struct ReconciliationTests {
                 encoder.extend(to: first + step)
                 decoder.add(Array(encoder.symbols[first...]))
             }
-            #expect(decoder.isComplete && !decoder.isBroken)
+            #expect(decoder.isComplete && !decoder.hasFailed)
             #expect(decoder.ours == sets.onlyOurs)
             #expect(decoder.theirs == sets.onlyTheirs)
             if ours + theirs >= 500 { #expect(decoder.count < (ours + theirs) * 8 / 5) }
@@ -66,7 +66,8 @@ struct ReconciliationTests {
                     let isSingle = dice.next() % 2 == 0
                     return CodedSymbol(
                         sum: sum,
-                        check: isSingle ? CodedSymbol.check(sum) : UInt32(truncatingIfNeeded: sum),
+                        checksum: isSingle
+                            ? CodedSymbol.checksum(sum) : UInt32(truncatingIfNeeded: sum),
                         count: isSingle ? 1 : Int64(bitPattern: dice.next()))
                 }
                 decoder.add(symbols)
@@ -84,8 +85,8 @@ struct ReconciliationTests {
             encoder.extend(to: 3 + count)
             var symbols = Array(encoder.symbols[3...])
             if count > 1 {
-                symbols[0] = CodedSymbol(sum: .max, check: .max, count: .min)
-                symbols[1] = CodedSymbol(sum: 0, check: 0, count: .max)
+                symbols[0] = CodedSymbol(sum: .max, checksum: .max, count: .min)
+                symbols[1] = CodedSymbol(sum: 0, checksum: 0, count: .max)
             }
             var writer = ByteWriter()
             writer.write(symbols, from: 3, of: 200)
@@ -143,8 +144,8 @@ struct ReconciliationTests {
         #expect(abs(found - expected) <= expected / 20)
     }
 
-    private static func tree(salt: UInt64, _ changed: [UInt16: UInt64] = [:]) -> DigestTree {
-        DigestTree(salt: salt, of: Partition.all.filter { $0.number % 3 != 0 }) { partition in
+    private static func tree(salt: UInt64, _ changed: [UInt16: UInt64] = [:]) -> MerkleTree {
+        MerkleTree(salt: salt, of: Partition.all.filter { $0.number % 3 != 0 }) { partition in
             PartitionDigest(
                 count: 5, low: changed[partition.number] ?? UInt64(partition.number), high: 0)
         }
@@ -158,46 +159,46 @@ struct ReconciliationTests {
         for number in [1, 31, 32, 500, 1022] as [UInt16] {
             let other = Self.tree(salt: 1, [number: 99_999])
             #expect(other.root != first.root)
-            let branches = (0..<DigestTree.branches).filter {
+            let branches = (0..<MerkleTree.branches).filter {
                 other.branch($0) != first.branch($0)
             }
-            #expect(branches == [Int(number) / DigestTree.width])
+            #expect(branches == [Int(number) / MerkleTree.width])
             let leaves = Partition.all.filter { other.leaf($0) != first.leaf($0) }
             #expect(leaves.map(\.number) == [number])
         }
         #expect(!first.isShared(Partition(number: 3)) && first.isShared(Partition(number: 4)))
-        #expect(DigestTree(salt: 1, of: []) { _ in PartitionDigest() }.isEmpty)
+        #expect(MerkleTree(salt: 1, of: []) { _ in PartitionDigest() }.isEmpty)
     }
 
     @Test(
         "pauses double to ten minutes while nothing differs, and are short again after a difference"
     )
     func pace() {
-        var pace = RepairPace(shortest: .seconds(10))
+        var pace = AntiEntropySchedule(minInterval: .seconds(10))
         var now = Instant.start
         var pauses: [Duration] = []
         for jitter in 0..<12 as Range<UInt64> {
-            pace.foundEqual(now: now, jitter: jitter &* 0x9e37_79b9_7f4a_7c15 >> 1)
+            pace.recordInSync(now: now, jitter: jitter &* 0x9e37_79b9_7f4a_7c15 >> 1)
             pauses.append(pace.next - now)
             now = pace.next
         }
         #expect(pauses[0] >= .milliseconds(7500) && pauses[0] <= .milliseconds(12_500))
         #expect(pauses[11] >= .seconds(450) && pauses[11] <= .seconds(750))
-        pace.foundEqual(now: now, jitter: 0)
-        pace.hasten(now + .seconds(1))
+        pace.recordInSync(now: now, jitter: 0)
+        pace.expedite(now + .seconds(1))
         #expect(pace.next == now + .seconds(1))
-        pace.foundDifference(now: now, jitter: 0)
+        pace.recordDifference(now: now, jitter: 0)
         #expect(pace.next - now <= .milliseconds(12_500))
     }
 
     @Test("a budget lets as many bytes through as it says")
     func budget() {
-        var budget = ByteBudget(bytesPerSecond: 1000, now: .start)
+        var budget = ByteRateLimiter(bytesPerSecond: 1000, now: .start)
         var now = Instant.start
         for _ in 0..<10 {
-            now = max(now, budget.ready)
+            now = max(now, budget.readyAt)
             budget.spend(500, now: now)
         }
-        #expect(budget.ready - .start == .seconds(5))
+        #expect(budget.readyAt - .start == .seconds(5))
     }
 }

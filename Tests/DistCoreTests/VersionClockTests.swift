@@ -55,7 +55,7 @@ struct VersionClockTests {
         let stamp = Self.clock(10_000 + ahead, counter)
         let taken = clock.observe(stamp, at: Self.wall(10_000))
         #expect(taken == isTaken)
-        #expect(clock.refused == (isTaken ? 0 : 1))
+        #expect(clock.rejectedCount == (isTaken ? 0 : 1))
         #expect(clock.latest == (isTaken ? stamp : before))
     }
 
@@ -85,7 +85,7 @@ struct VersionClockTests {
         _ = clock.next(at: Self.wall(60_000))
         let own = clock.observe(Self.clock(59_000), at: Self.wall(1_000))
         #expect(own)
-        #expect(clock.refused == 0)
+        #expect(clock.rejectedCount == 0)
     }
 
     @Test("the end of time stays the end of time")

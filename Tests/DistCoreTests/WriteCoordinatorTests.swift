@@ -36,17 +36,22 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
             end: .failed(.conflict, definite: false)),
         WriteCase(
             name: "two that forgot whether they had it: no second time (W2)",
-            replies: [.forgotten(version(9)), .forgotten(version(9)), .accepted],
+            replies: [
+                .supersededMayHaveHeld(version(9)), .supersededMayHaveHeld(version(9)), .accepted,
+            ],
             end: .failed(.conflict, definite: false)),
         WriteCase(
             name: "none took it, though none knows what it held before it started: once more (W2)",
-            replies: [.forgotten(version(9)), .superseded(version(8)), .forgotten(version(9))],
+            replies: [
+                .supersededMayHaveHeld(version(9)), .superseded(version(8)),
+                .supersededMayHaveHeld(version(9)),
+            ],
             end: .restamp(version(9))),
         WriteCase(
             name: "a quorum behind a fence is jumped over",
             replies: [
-                .fenced(HybridClock(rawValue: 9), isNew: true),
-                .fenced(HybridClock(rawValue: 8), isNew: true),
+                .belowHorizon(HybridClock(rawValue: 9), wasNeverHeld: true),
+                .belowHorizon(HybridClock(rawValue: 8), wasNeverHeld: true),
             ], end: .restamp(version(9, .max))),
         WriteCase(
             name: "a quorum took it, and the last owner has what came later: ALL", level: .all,
@@ -70,17 +75,19 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
             name: "overload says nothing was stored", level: .all, replies: [.overloaded],
             end: .failed(.overloaded, definite: false)),
         WriteCase(
-            name: "an owner that recovers is good for ONE", level: .one, replies: [.held],
+            name: "an owner that recovers is good for ONE", level: .one,
+            replies: [.acceptedWhileRecovering],
             end: .written(acks: 1)),
         WriteCase(
             name: "an owner that recovers orders nothing: wait for one that knows (W2, R5)",
-            replies: [.held, .accepted], end: .open),
+            replies: [.acceptedWhileRecovering, .accepted], end: .open),
         WriteCase(
             name: "with two that know, the one that recovers is an ack (W2, R5)",
-            replies: [.held, .accepted, .accepted], end: .written(acks: 3)),
+            replies: [.acceptedWhileRecovering, .accepted, .accepted], end: .written(acks: 3)),
         WriteCase(
             name: "one that recovers may hold it: indefinite", level: .all,
-            replies: [.held, .unreachable], end: .failed(.unavailable, definite: false)),
+            replies: [.acceptedWhileRecovering, .unreachable],
+            end: .failed(.unavailable, definite: false)),
         WriteCase(
             name: "a stranger to the key never counts",
             replies: [.notOwner(epoch: 5), .notOwner(epoch: 4)],
@@ -93,11 +100,12 @@ struct WriteCoordinatorTests {
     private static let stamp = version(5)
 
     private static func write(
-        _ level: Consistency, owners: Int = 3, stamp: WriteCoordinator.Stamp = .clock,
+        _ level: Consistency, owners: Int = 3, stamp: WriteCoordinator.VersionSource = .localClock,
         last: NodeID? = nil
     ) -> WriteCoordinator {
         WriteCoordinator(
-            owners: nodes(owners), level: level, version: self.stamp, stamp: stamp, last: last)
+            owners: nodes(owners), level: level, version: self.stamp, versionSource: stamp,
+            deferredLocal: last)
     }
 
     @Test("ends as the replies say", arguments: WriteCase.all)
@@ -107,8 +115,8 @@ struct WriteCoordinatorTests {
         for (owner, reply) in sample.replies.enumerated() where end == .open {
             switch write.receive(reply, from: node(owner), attempt: Self.stamp) {
             case .wait: break
-            case .store: Issue.record("this node is no owner")
-            case .restamp(let above): end = .restamp(above)
+            case .storeLocally: Issue.record("this node is no owner")
+            case .retry(let above): end = .restamp(above)
             case .finish(.written(_, let acks)): end = .written(acks: acks)
             case .finish(.conflict): Issue.record("a conflict without a condition")
             case .finish(.failed(let shortfall)):
@@ -136,9 +144,9 @@ struct WriteCoordinatorTests {
         _ = write.receive(.accepted, from: node(0), attempt: Self.stamp)
         _ = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
         let step = write.receive(.superseded(version(7)), from: node(2), attempt: Self.stamp)
-        #expect(step == .restamp(above: version(9)))
+        #expect(step == .retry(above: version(9)))
         #expect(write.receive(.accepted, from: node(2), attempt: Self.stamp) == .wait)
-        write.restarted(version: version(10))
+        write.startAttempt(version: version(10))
         #expect(write.acks == 0)
         #expect(write.receive(.accepted, from: node(1), attempt: Self.stamp) == .wait)
         #expect(write.receive(.accepted, from: node(1), attempt: version(10)) == .wait)
@@ -153,7 +161,7 @@ struct WriteCoordinatorTests {
         var write = Self.write(.one, owners: 2)
         _ = write.receive(.superseded(version(9)), from: node(0), attempt: Self.stamp)
         _ = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
-        write.restarted(version: version(10))
+        write.startAttempt(version: version(10))
         if landed { _ = write.receive(.accepted, from: node(0), attempt: Self.stamp) }
         _ = write.receive(.unreachable, from: node(0), attempt: version(10))
         let step = write.receive(.unreachable, from: node(1), attempt: version(10))
@@ -169,7 +177,7 @@ struct WriteCoordinatorTests {
     func timeout() {
         var write = Self.write(.quorum)
         _ = write.receive(.accepted, from: node(1), attempt: Self.stamp)
-        guard case .finish(.failed(let shortfall)) = write.expire() else {
+        guard case .finish(.failed(let shortfall)) = write.fail() else {
             Issue.record("no end")
             return
         }
@@ -182,7 +190,7 @@ struct WriteCoordinatorTests {
             failure.message
                 == "QUORUM needs 2 of 3 replicas, 1 replied (unreachable: n0, n2); "
                 + "the write may have been applied (version \(Self.stamp))")
-        #expect(write.expire() == .wait)
+        #expect(write.fail() == .wait)
     }
 
     @Test("owners without memory are named as such, beside those that are missing (E1)")
@@ -213,19 +221,19 @@ struct WriteCoordinatorTests {
         #expect(write.receive(.accepted, from: node(0), attempt: Self.stamp) == .wait)
         #expect(write.acks == 3)
         #expect(write.missing.isEmpty)
-        #expect(write.isSettled)
+        #expect(write.isDrained)
     }
 
     @Test("an earlier version once more is not jumped over (W4)")
     func conflict() {
-        var write = Self.write(.quorum, stamp: .again)
+        var write = Self.write(.quorum, stamp: .existing)
         _ = write.receive(.superseded(version(4)), from: node(0), attempt: Self.stamp)
         let step = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
         #expect(step == .finish(.conflict(version(9), isDefinite: true)))
         #expect(write.missing.isEmpty)
 
-        write = Self.write(.quorum, stamp: .again)
-        _ = write.receive(.forgotten(version(4)), from: node(0), attempt: Self.stamp)
+        write = Self.write(.quorum, stamp: .existing)
+        _ = write.receive(.supersededMayHaveHeld(version(4)), from: node(0), attempt: Self.stamp)
         let perhaps = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
         #expect(perhaps == .finish(.conflict(version(9), isDefinite: false)))
     }
@@ -234,7 +242,7 @@ struct WriteCoordinatorTests {
     func last() {
         var write = Self.write(.quorum, last: node(0))
         #expect(write.missing == [node(1), node(2)])
-        #expect(write.receive(.accepted, from: node(2), attempt: Self.stamp) == .store)
+        #expect(write.receive(.accepted, from: node(2), attempt: Self.stamp) == .storeLocally)
         let step = write.receive(.accepted, from: node(0), attempt: Self.stamp)
         #expect(step == .finish(.written(Self.stamp, acks: 2)))
 
@@ -248,7 +256,7 @@ struct WriteCoordinatorTests {
         #expect(shortfall.isDefinite && shortfall.code == .clockSkew)
 
         // The same of what an operation has made, while a third owner is away.
-        write = Self.write(.quorum, stamp: .again, last: node(0))
+        write = Self.write(.quorum, stamp: .existing, last: node(0))
         _ = write.receive(.unreachable, from: node(2), attempt: Self.stamp)
         let beaten = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
         #expect(beaten == .finish(.conflict(version(9), isDefinite: true)))
@@ -256,8 +264,8 @@ struct WriteCoordinatorTests {
         // One owner never held it and this one never will: no read can have found it.
         write = Self.write(.quorum, last: node(0))
         let jump = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
-        #expect(jump == .restamp(above: version(9)))
-        #expect(write.wasStored(.accepted) == .wait, "a read brought it here")
+        #expect(jump == .retry(above: version(9)))
+        #expect(write.cancelRetry(.accepted) == .wait, "a read brought it here")
         #expect(
             write.receive(.accepted, from: node(2), attempt: Self.stamp)
                 == .finish(.written(Self.stamp, acks: 3)))
@@ -265,39 +273,41 @@ struct WriteCoordinatorTests {
 
     @Test(
         "an operation that another owner refuses ends once this node's own store refuses it, too",
-        arguments: [nil, WriteCoordinator.Reply.lost, .held])
+        arguments: [nil, WriteCoordinator.Reply.lost, .acceptedWhileRecovering])
     func silentOwner(_ third: WriteCoordinator.Reply?) {
         // The third one may hold it, and a read may bring it here.
-        var write = Self.write(.quorum, stamp: .again, last: node(0))
+        var write = Self.write(.quorum, stamp: .existing, last: node(0))
         if let third { _ = write.receive(third, from: node(2), attempt: Self.stamp) }
-        #expect(!write.isOpposed)
+        #expect(!write.needsQuorumRead)
         let open = write.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
         #expect(open == .wait)
-        #expect(write.isOpposed)
+        #expect(write.needsQuorumRead)
         let end = write.receive(.superseded(version(9)), from: node(0), attempt: Self.stamp)
         #expect(end == .finish(.conflict(version(9), isDefinite: true)))
-        #expect(!write.isOpposed)
+        #expect(!write.needsQuorumRead)
     }
 
     @Test("what one owner has taken, another refuses and a third cannot judge, a read tells")
     func opposed() {
-        var opposed = Self.write(.quorum, stamp: .again)
-        let replies = [WriteCoordinator.Reply.accepted, .superseded(version(9)), .held]
+        var opposed = Self.write(.quorum, stamp: .existing)
+        let replies = [
+            WriteCoordinator.Reply.accepted, .superseded(version(9)), .acceptedWhileRecovering,
+        ]
         for (owner, reply) in replies.enumerated() {
             #expect(opposed.receive(reply, from: node(owner), attempt: Self.stamp) == .wait)
         }
-        #expect(opposed.isOpposed)
-        #expect(opposed.found(version(4)) == .wait, "a majority that has neither")
+        #expect(opposed.needsQuorumRead)
+        #expect(opposed.receiveQuorumRead(version(4)) == .wait, "a majority that has neither")
         var written = opposed
-        #expect(written.found(Self.stamp) == .finish(.written(Self.stamp, acks: 2)))
+        #expect(written.receiveQuorumRead(Self.stamp) == .finish(.written(Self.stamp, acks: 2)))
         // The third one may have counted meanwhile, so it is asked once more.
-        #expect(opposed.newest == version(9) && opposed.recovering == [node(2)])
-        #expect(opposed.found(version(9)) == .wait)
+        #expect(opposed.newestSuperseding == version(9) && opposed.recovering == [node(2)])
+        #expect(opposed.receiveQuorumRead(version(9)) == .wait)
         #expect(opposed.missing == [node(2)])
         var counted = opposed
         let late = counted.receive(.accepted, from: node(2), attempt: Self.stamp)
         #expect(late == .finish(.written(Self.stamp, acks: 3)))
-        let end = opposed.receive(.held, from: node(2), attempt: Self.stamp)
+        let end = opposed.receive(.acceptedWhileRecovering, from: node(2), attempt: Self.stamp)
         #expect(end == .finish(.conflict(version(9), isDefinite: true)))
 
     }
@@ -306,27 +316,30 @@ struct WriteCoordinatorTests {
         "a reader may bring a version to an owner that has not taken it, so it may have counted",
         arguments: [nil, WriteCoordinator.Reply.promised, .overloaded, .unreachable])
     func mayHaveCounted(_ third: WriteCoordinator.Reply?) {
-        var open = Self.write(.quorum, stamp: .again)
+        var open = Self.write(.quorum, stamp: .existing)
         _ = open.receive(.accepted, from: node(0), attempt: Self.stamp)
         if let third { _ = open.receive(third, from: node(2), attempt: Self.stamp) }
         _ = open.receive(.superseded(version(9)), from: node(1), attempt: Self.stamp)
-        #expect(!open.isOpposed)
-        #expect(open.found(version(9)) == .wait)
+        #expect(!open.needsQuorumRead)
+        #expect(open.receiveQuorumRead(version(9)) == .wait)
     }
 
     @Test("above a stamp that a majority made room for is only what came later (W2)")
     func majority() {
-        var write = Self.write(.quorum, stamp: .majority)
+        var write = Self.write(.quorum, stamp: .aboveQuorum)
         _ = write.receive(.superseded(version(9)), from: node(0), attempt: Self.stamp)
-        let end = write.receive(.forgotten(version(8)), from: node(2), attempt: Self.stamp)
+        let end = write.receive(
+            .supersededMayHaveHeld(version(8)), from: node(2), attempt: Self.stamp)
         #expect(end == .finish(.written(Self.stamp, acks: 2)))
 
-        write = Self.write(.quorum, stamp: .majority)
+        write = Self.write(.quorum, stamp: .aboveQuorum)
         _ = write.receive(.superseded(version(90)), from: node(0), attempt: Self.stamp)
         let fence = HybridClock(rawValue: 9)
-        _ = write.receive(.fenced(fence, isNew: false), from: node(1), attempt: Self.stamp)
-        let jump = write.receive(.fenced(fence, isNew: true), from: node(2), attempt: Self.stamp)
-        #expect(jump == .restamp(above: version(9, .max)), "above the fence, below what came later")
+        _ = write.receive(
+            .belowHorizon(fence, wasNeverHeld: false), from: node(1), attempt: Self.stamp)
+        let jump = write.receive(
+            .belowHorizon(fence, wasNeverHeld: true), from: node(2), attempt: Self.stamp)
+        #expect(jump == .retry(above: version(9, .max)), "above the fence, below what came later")
     }
 
     @Test("a second attempt is above all that was there, so there is no third (W2)")
@@ -334,7 +347,7 @@ struct WriteCoordinatorTests {
         var write = Self.write(.quorum)
         _ = write.receive(.superseded(version(10)), from: node(0), attempt: Self.stamp)
         _ = write.receive(.superseded(version(12)), from: node(1), attempt: Self.stamp)
-        write.restarted(version: version(13))
+        write.startAttempt(version: version(13))
         _ = write.receive(.superseded(version(20)), from: node(0), attempt: version(13))
         let end = write.receive(.superseded(version(21)), from: node(1), attempt: version(13))
         #expect(end == .finish(.written(version(13), acks: 2)))
@@ -343,24 +356,24 @@ struct WriteCoordinatorTests {
     @Test("too few live owners fail before anything is sent, by name (W5)")
     func shortfall() {
         let live: (NodeID) -> Bool = { $0 == node(1) }
-        let missing = Shortfall.ifAny(owners: nodes(3), level: .quorum, isLive: live)
+        let missing = QuorumFailure.ifUnavailable(owners: nodes(3), level: .quorum, isLive: live)
         #expect(missing?.missing == [node(0), node(2)])
         #expect(missing?.isDefinite == true)
         #expect(missing?.failure(naming: \.short).code == .unavailable)
-        #expect(Shortfall.ifAny(owners: nodes(3), level: .one, isLive: live) == nil)
-        #expect(Shortfall.ifAny(owners: [], level: .one, isLive: live) != nil)
+        #expect(QuorumFailure.ifUnavailable(owners: nodes(3), level: .one, isLive: live) == nil)
+        #expect(QuorumFailure.ifUnavailable(owners: [], level: .one, isLive: live) != nil)
     }
 
     @Test("an owner that recovers is asked again while the level is open, and no longer")
     func asksAgain() {
         var write = Self.write(.quorum)
-        _ = write.receive(.held, from: node(0), attempt: Self.stamp)
+        _ = write.receive(.acceptedWhileRecovering, from: node(0), attempt: Self.stamp)
         _ = write.receive(.accepted, from: node(1), attempt: Self.stamp)
         #expect(write.missing == [node(0), node(2)])
         let step = write.receive(.accepted, from: node(0), attempt: Self.stamp)
         #expect(step == .finish(.written(Self.stamp, acks: 2)))
         #expect(write.missing == [node(2)])
-        _ = write.receive(.held, from: node(2), attempt: Self.stamp)
+        _ = write.receive(.acceptedWhileRecovering, from: node(2), attempt: Self.stamp)
         #expect(write.missing == [])
     }
 
@@ -370,7 +383,7 @@ struct WriteCoordinatorTests {
     func repeated(_ reply: WriteCoordinator.Reply) {
         for (isRepeated, isDefinite) in [(false, true), (true, false)] {
             var write = Self.write(.one)
-            if isRepeated { write.repeated() }
+            if isRepeated { write.recordRetransmission() }
             _ = write.receive(reply, from: node(0), attempt: Self.stamp)
             _ = write.receive(reply, from: node(1), attempt: Self.stamp)
             let step = write.receive(reply, from: node(2), attempt: Self.stamp)

@@ -12,21 +12,21 @@ struct ClockTests {
         let test = TestNode()
         let peer = NodeID(high: 2, low: 1)
         let early = ClockReplyMessage(
-            ClusterTime.Reading(wall: test.now.wall, believed: test.now.wall))
+            ClusterTime.ClockReading(wall: test.now.wall, clusterTime: test.now.wall))
         func answer(to number: UInt64) -> Duration? {
             test.change {
-                $0.clocks.onClockReply(
-                    early, to: number, stamp: HybridClock(rawValue: 0), from: peer, &$0.context,
+                $0.clockSync.onClockReply(
+                    early, to: number, timestamp: HybridClock(rawValue: 0), from: peer, &$0.context,
                     &$0.replica)
-                return $0.context.time.error(of: peer)
+                return $0.context.time.skew(of: peer)
             }
         }
-        test.change { $0.clocks.ask(of: peer, &$0.context) }
-        let first = test.change { $0.clocks.asked[peer]?.last?.number ?? 0 }
+        test.change { $0.clockSync.requestTime(from: peer, &$0.context) }
+        let first = test.change { $0.clockSync.pending[peer]?.last?.number ?? 0 }
         test.advance(.seconds(3))
-        test.change { $0.clocks.ask(of: peer, &$0.context) }
+        test.change { $0.clockSync.requestTime(from: peer, &$0.context) }
         #expect(answer(to: first) == nil, "too late to tell the time")
-        let second = test.change { $0.clocks.asked[peer]?.last?.number ?? 0 }
+        let second = test.change { $0.clockSync.pending[peer]?.last?.number ?? 0 }
         #expect(answer(to: second)?.wholeMilliseconds == -3000)
     }
 }

@@ -16,7 +16,7 @@ struct ClusterTimeTests {
 
         init(own: Duration = .zero, others: [Duration]) {
             (self.own, self.others) = (own, others)
-            time = ClusterTime(at: Moment(instant: instant, wall: Self.epoch + own))
+            time = ClusterTime(at: EventTime(instant: instant, wall: Self.epoch + own))
             time.members = others.count + 1
         }
 
@@ -24,7 +24,7 @@ struct ClusterTimeTests {
 
         /// How far the time that it goes by is ahead of true time.
         mutating func error() -> Duration {
-            time.moment(Moment(instant: instant, wall: truth + own)).wall - truth
+            time.corrected(EventTime(instant: instant, wall: truth + own)).wall - truth
         }
 
         /// Seconds pass, in each of which all others answer what time it is.
@@ -33,11 +33,11 @@ struct ClusterTimeTests {
                 instant = instant + .seconds(1)
                 _ = error()
                 for (number, ahead) in others.enumerated() where isHeard {
-                    time.learn(
-                        ClusterTime.Reading(wall: truth + ahead, believed: nil),
-                        of: node(number), asked: instant, at: instant)
+                    time.recordReading(
+                        ClusterTime.ClockReading(wall: truth + ahead, clusterTime: nil),
+                        of: node(number), sentAt: instant, at: instant)
                 }
-                time.look(at: instant)
+                time.evaluate(at: instant)
             }
         }
 
@@ -46,11 +46,11 @@ struct ClusterTimeTests {
             let (asked, then) = (instant, truth)
             instant = instant + span
             for (number, ahead) in others.enumerated() {
-                time.learn(
-                    ClusterTime.Reading(wall: then + ahead, believed: then + ahead),
-                    of: node(number), asked: asked, at: instant)
+                time.recordReading(
+                    ClusterTime.ClockReading(wall: then + ahead, clusterTime: then + ahead),
+                    of: node(number), sentAt: asked, at: instant)
             }
-            time.look(at: instant)
+            time.evaluate(at: instant)
         }
     }
 
@@ -76,7 +76,7 @@ struct ClusterTimeTests {
         #expect(member.error().magnitude < .milliseconds(100), "not for a moment")
         member.pass(100)
         #expect(member.error().magnitude < .milliseconds(100))
-        #expect((member.time.error - step).magnitude < .milliseconds(100))
+        #expect((member.time.skew - step).magnitude < .milliseconds(100))
         member.own = .zero
         member.pass(2)
         #expect(member.error() == .zero)
@@ -123,9 +123,9 @@ struct ClusterTimeTests {
         var member = Member(own: .seconds(500), others: [.zero, .zero])
         #expect(!member.time.isKnown)
         let now = Instant(nanoseconds: 5_000_000_000)
-        member.time.learn(
-            .init(wall: Member.epoch + .seconds(9), believed: Member.epoch), of: node(0),
-            asked: now, at: now)
+        member.time.recordReading(
+            .init(wall: Member.epoch + .seconds(9), clusterTime: Member.epoch), of: node(0),
+            sentAt: now, at: now)
         #expect(member.time.isKnown)
         #expect(member.error() == .zero)
     }

@@ -9,7 +9,7 @@ import Testing
 @Suite("A node that lets go of values for room")
 struct EvictionTests {
     private let test = TestNode {
-        $0.limits.memory = 4 << 20
+        $0.limits.maxMemory = 4 << 20
         $0.limits.eviction = .s3fifo
     }
 
@@ -28,7 +28,7 @@ struct EvictionTests {
         var bytes: [UInt8] = []
         key.bytes.withUnsafeBytes { EvictionNotice.append($0, version, to: &bytes) }
         return bytes.withUnsafeBytes { bytes in
-            test.node.withReplica { $0.onLetGo(bytes, from: peer, &$1) }
+            test.node.withReplica { $0.handleEvict(bytes, from: peer, &$1) }
         }
     }
 
@@ -87,12 +87,14 @@ struct EvictionTests {
         let new = Record(key: "k", version: version(-4), value: [2])
         #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, &$1) }.isRefusal)
         let refused = try #require(copy(old))
-        #expect(refused.accepted == 0 && refused.isWhole)
-        let notice = refused.decisions.withUnsafeBytes { EvictionNotice.first(of: $0)?.version }
+        #expect(refused.accepted == 0 && refused.isComplete)
+        let notice = refused.evictionNotices.withUnsafeBytes {
+            EvictionNotice.first(of: $0)?.version
+        }
         #expect(notice == old.version)
         #expect(metric("evicted_copies_total") == 1)
         let taken = try #require(copy(new))
-        #expect(taken.accepted == 1 && taken.decisions.isEmpty)
+        #expect(taken.accepted == 1 && taken.evictionNotices.isEmpty)
         #expect(limit(of: "k") == nil)
     }
 
@@ -115,22 +117,22 @@ struct EvictionTests {
         let partition = Partition(of: "k")
         let answer = { [test] in
             Array("k".utf8).withUnsafeBytes {
-                test.node.replica.answer($0, partition, test.node.context)
+                test.node.replica.readReply($0, partition, test.node.context)
             }
         }
         #expect(answer().state == .evicted)
-        var horizons = test.node.replica.fenceTable
-        horizons.begin(partition, above: version(-5).clock)
+        var horizons = test.node.replica.horizons
+        horizons.reset(partition, above: version(-5).clock)
         test.node.replica.restoreHorizon(horizons.entry(of: partition))
         // Another owner may hold a value from between the two, which was deleted.
-        #expect(answer() == .absent(settled: version(-5).clock))
+        #expect(answer() == .absent(stablePoint: version(-5).clock))
     }
 
-    private func copy(_ record: Record) -> MergedCopies? {
+    private func copy(_ record: Record) -> CopyMergeResult? {
         record.encoded().withUnsafeBytes { bytes in
             test.node.withReplica {
                 $0.mergeCopies(
-                    bytes, from: MarkList(Partition(of: record.key), .none),
+                    bytes, from: HorizonList(Partition(of: record.key), .none),
                     accepts: { _ in true }, &$1)
             }
         }
@@ -138,5 +140,5 @@ struct EvictionTests {
 }
 
 extension WriteCoordinator.Reply {
-    fileprivate var isRefusal: Bool { if case .fenced = self { true } else { false } }
+    fileprivate var isRefusal: Bool { if case .belowHorizon = self { true } else { false } }
 }

@@ -6,14 +6,14 @@ private func clock(_ number: Int64) -> HybridClock {
     HybridClock(WallTime(milliseconds: number))
 }
 
-private func mark(_ fence: Int64, _ stable: Int64) -> FenceMark {
-    FenceMark(fence: clock(fence), stable: clock(stable))
+private func mark(_ fence: Int64, _ stable: Int64) -> PurgeHorizon {
+    PurgeHorizon(limit: clock(fence), stable: clock(stable))
 }
 
 /// A copy stamped `stamp` from an owner that stands at `sender`, and what becomes of it.
 private struct Copy: Sendable, CustomTestStringConvertible {
-    let own: FenceMark
-    let sender: FenceMark
+    let own: PurgeHorizon
+    let sender: PurgeHorizon
     let stamp: Int64
     let isAdmitted: Bool
     let why: String
@@ -52,10 +52,10 @@ private struct Copy: Sendable, CustomTestStringConvertible {
 struct FenceTableTests {
     private let partition = Partition(number: 7)
 
-    private func table(_ mark: FenceMark) -> FenceTable {
-        var table = FenceTable()
-        table.begin(partition, above: mark.stable)
-        table.raise(partition, to: mark.fence)
+    private func table(_ mark: PurgeHorizon) -> HorizonTable {
+        var table = HorizonTable()
+        table.reset(partition, above: mark.stable)
+        table.raise(partition, to: mark.limit)
         return table
     }
 
@@ -71,69 +71,69 @@ struct FenceTableTests {
 
     @Test("fences only rise (T2)")
     func rises() {
-        var table = FenceTable()
+        var table = HorizonTable()
         table.raise(partition, to: clock(9))
         table.raise(partition, to: clock(4))
         #expect(table[partition] == mark(9, 0))
-        table.begin(partition, above: clock(5))
-        table.begin(partition, above: clock(3))
+        table.reset(partition, above: clock(5))
+        table.reset(partition, above: clock(3))
         #expect(table[partition] == mark(9, 5))
-        #expect(table.fence(of: Partition(number: 6)) == clock(0))
+        #expect(table.horizon(of: Partition(number: 6)) == clock(0))
     }
 
     @Test("an owner settles only what it has spoken for with the memory that it has (T4)")
     func settles() {
-        var table = FenceTable()
-        var isSettled = table.settle(partition, upTo: clock(5))
+        var table = HorizonTable()
+        var isSettled = table.markStable(partition, upTo: clock(5))
         #expect(!isSettled)
         table.raise(partition, to: clock(8))
-        isSettled = table.settle(partition, upTo: clock(5))
+        isSettled = table.markStable(partition, upTo: clock(5))
         #expect(!isSettled)
         #expect(table[partition] == mark(8, 0))
-        table.vouch(partition, upTo: clock(6))
-        isSettled = table.settle(partition, upTo: clock(7))
+        table.joinRound(partition, upTo: clock(6))
+        isSettled = table.markStable(partition, upTo: clock(7))
         #expect(!isSettled)
-        isSettled = table.settle(partition, upTo: clock(6))
+        isSettled = table.markStable(partition, upTo: clock(6))
         #expect(isSettled)
         #expect(table[partition] == mark(8, 6))
         // What was settled before is none the worse for it.
-        isSettled = table.settle(partition, upTo: clock(2))
+        isSettled = table.markStable(partition, upTo: clock(2))
         #expect(isSettled)
         #expect(table[partition] == mark(8, 6))
     }
 
     @Test("a round without some owner is settled by those who took part in that very round (T5)")
     func someOwners() {
-        let limit = clock(5).ofSomeOwners(round: 70_000)
-        #expect(!limit.isOfAllOwners && limit.wall == clock(5).wall && clock(5).isOfAllOwners)
-        #expect(!clock(5).ofSomeOwners(round: 0xffff).isOfAllOwners)
-        var table = FenceTable()
+        let limit = clock(5).partialLimit(round: 70_000)
+        #expect(!limit.isFullRoundLimit && limit.wall == clock(5).wall && clock(5).isFullRoundLimit)
+        #expect(!clock(5).partialLimit(round: 0xffff).isFullRoundLimit)
+        var table = HorizonTable()
         // It spoke for more, but to others.
-        table.vouch(partition, upTo: clock(9))
-        table.vouch(partition, upTo: clock(6).ofSomeOwners(round: 3))
-        var isSettled = table.settle(partition, upTo: limit)
+        table.joinRound(partition, upTo: clock(9))
+        table.joinRound(partition, upTo: clock(6).partialLimit(round: 3))
+        var isSettled = table.markStable(partition, upTo: limit)
         #expect(!isSettled)
-        table.vouch(partition, upTo: limit)
-        isSettled = table.settle(partition, upTo: limit)
+        table.joinRound(partition, upTo: limit)
+        isSettled = table.markStable(partition, upTo: limit)
         #expect(isSettled)
-        #expect(table[partition] == FenceMark(fence: clock(9), stable: limit))
+        #expect(table[partition] == PurgeHorizon(limit: clock(9), stable: limit))
         // In a round of all owners it is, too, whatever it took part in since.
-        isSettled = table.settle(partition, upTo: clock(8))
+        isSettled = table.markStable(partition, upTo: clock(8))
         #expect(isSettled)
     }
 
     @Test("what an owner has forgotten it does not speak for any more (T5)")
     func forgets() {
-        var table = FenceTable()
-        table.vouch(partition, upTo: clock(9))
-        table.begin(partition, above: clock(4).ofSomeOwners(round: 1))
-        let isSettled = table.settle(partition, upTo: clock(8))
+        var table = HorizonTable()
+        table.joinRound(partition, upTo: clock(9))
+        table.reset(partition, above: clock(4).partialLimit(round: 1))
+        let isSettled = table.markStable(partition, upTo: clock(8))
         #expect(!isSettled)
     }
 
     @Test("a mark's stable point is never above its fence (T4)")
     func marks() {
         #expect(mark(3, 8) == mark(8, 8))
-        #expect(FenceMark.none == mark(0, 0))
+        #expect(PurgeHorizon.none == mark(0, 0))
     }
 }

@@ -43,7 +43,7 @@ struct ForeignKeyTests {
     }
 
     /// Frames of one kind that were sent since the last call. Those of other kinds are lost.
-    private func sent(_ kind: PeerKind) -> [Frame] {
+    private func sent(_ kind: PeerMessageKind) -> [Frame] {
         var found: [Frame] = []
         for peer in test.node.peers.all {
             peer.outbox.drain { bytes in
@@ -59,7 +59,9 @@ struct ForeignKeyTests {
         return found
     }
 
-    private func receive(_ kind: PeerKind, _ number: UInt64, _ body: [UInt8], from peer: NodeID) {
+    private func receive(
+        _ kind: PeerMessageKind, _ number: UInt64, _ body: [UInt8], from peer: NodeID
+    ) {
         let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: Self.epoch)
         body.withUnsafeBytes {
             test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
@@ -73,7 +75,7 @@ struct ForeignKeyTests {
         }
         let (key, wantsValue) = try #require(asked)
         let record = Record(key: Key(key), version: Self.old, value: key)
-        let answer = ReadAnswer(record, at: TestNode.start, withValue: wantsValue)
+        let answer = ReplicaReadReply(record, at: TestNode.start, withValue: wantsValue)
         receive(
             .readReply, question.header.requestID, ReadReplyMessage(answer).encoded(),
             from: question.peer)
@@ -166,7 +168,7 @@ struct ForeignKeyTests {
         #expect(face.call("DBSIZE") == "")
         test.advance(.seconds(7))
         #expect(face.proceed().hasPrefix("-"), "all are silent until the time is up")
-        #expect(test.node.pendingWork.keyQueries == 0)
+        #expect(test.node.pendingWork.keyspaceQueries == 0)
     }
 
     @Test("a long pipeline about one key leaves nothing waiting for more of it")
@@ -174,7 +176,7 @@ struct ForeignKeyTests {
         let face = TestFace(test)
         let commands = Array(repeating: TestFace.command(["INCR", "k"]), count: 1100)
         #expect(face.send(commands.flatMap(\.self)) == "")
-        let waits = test.node.isGathering
+        let waits = test.node.isBatching
         #expect(!waits)
         #expect(face.unread > 0, "so many may wait at once")
     }

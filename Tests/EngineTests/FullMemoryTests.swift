@@ -11,7 +11,7 @@ struct FullMemoryTests {
 
     @Test("the log says so once a minute, and /readyz while it lasts; reads go on (E1)")
     func told() throws {
-        let test = TestNode { $0.limits.memory = 4 << 20 }
+        let test = TestNode { $0.limits.maxMemory = 4 << 20 }
         let face = TestFace(test)
         let value = String(repeating: "v", count: 50_000)
         var written = 0
@@ -44,7 +44,7 @@ struct FullMemoryTests {
                 id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
                 bootEpoch: 7)
         }
-        let topology = Topology.forming(
+        let topology = Topology.initial(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3)
         test.node.adopt(topology)
         for other in others { test.node.handle(.linkUp(other), at: test.now) }
@@ -57,7 +57,7 @@ struct FullMemoryTests {
             at: test.now)
         for (peer, number) in Self.writes(of: test) {
             let reply: WriteCoordinator.Reply = peer == others[0] ? .accepted : .overloaded
-            let header = FrameHeader(kind: PeerKind.writeReply.rawValue, requestID: number)
+            let header = FrameHeader(kind: PeerMessageKind.writeReply.rawValue, requestID: number)
             WriteReplyMessage(reply).encoded().withUnsafeBytes {
                 test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
             }
@@ -86,7 +86,7 @@ struct FullMemoryTests {
             peer.outbox.drain { bytes in
                 var rest = bytes
                 while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
-                    if header.kind == PeerKind.write.rawValue {
+                    if header.kind == PeerMessageKind.write.rawValue {
                         found.append((peer.id, header.requestID))
                     }
                     rest = UnsafeRawBufferPointer(rebasing: rest[length...])

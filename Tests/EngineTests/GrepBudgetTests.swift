@@ -24,11 +24,11 @@ struct GrepBudgetTests {
         "a node looks at no more bytes than it may, and names all that it did not finish (G3)",
         arguments: [300_000, nil],
         [
-            ("needle", .lines), ("n[e]+dle \\d", .lines), ("needle", .counts),
-            ("[0-9]$", .counts),
+            ("needle", .lines), ("n[e]+dle \\d", .lines), ("needle", .lineCounts),
+            ("[0-9]$", .lineCounts),
         ] as [(String, GrepQuery.Output)])
     func bytes(_ asked: Int?, _ what: (pattern: String, output: GrepQuery.Output)) throws {
-        let test = Self.node { if asked == nil { $0.limits.searchBytes = 300_000 } }
+        let test = Self.node { if asked == nil { $0.limits.maxSearchBytes = 300_000 } }
         var query = GrepQuery(what.pattern)
         (query.output, query.maxBytes) = (what.output, asked)
         let answer = try test.grep(query)
@@ -47,7 +47,7 @@ struct GrepBudgetTests {
 
     @Test("enough bytes are as good as no bound")
     func enough() throws {
-        let test = Self.node { $0.limits.searchBytes = 50 << 20 }
+        let test = Self.node { $0.limits.maxSearchBytes = 50 << 20 }
         var query = GrepQuery("needle")
         query.maxBytes = 2 << 20
         let answer = try test.grep(query)
@@ -68,7 +68,7 @@ struct GrepBudgetTests {
         let all = try SearchBench.run(query, snapshot).hits
         query.maxBytes = 100_000
         let (hits, last) = try SearchBench.report(query, snapshot)
-        #expect(last.state == .bytes)
+        #expect(last.state == .byteLimitReached)
         #expect((1..<200).contains(hits.count))
         #expect(hits.map(\.key) == all.prefix(hits.count).map(\.key))
         #expect(last.work.scannedBytes < 110_000)
@@ -81,7 +81,7 @@ struct GrepBudgetTests {
         let test = Self.node()
         var query = GrepQuery("needle \\d+")
         let whole = try test.grep(query).hits
-        query.maxAnswer = most
+        query.maxReplyBytes = most
         var hits: [DocumentHit] = []
         repeat {
             let page = try test.grep(query)
@@ -154,14 +154,14 @@ struct GrepBudgetTests {
 
     @Test("a search beyond those that a node takes is refused, and that is no empty answer (W6)")
     func overloaded() throws {
-        let test = Self.node { $0.limits.searches = 1 }
+        let test = Self.node { $0.limits.maxConcurrentSearches = 1 }
         let http = TestHTTP(test)
         http.feed(Array("GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
         #expect(http.isStreaming && test.hasOpenGreps)
         let face = TestFace(test)
         #expect(face.call("GREP", "needle", "FILES").hasPrefix("-OOM all owners run as many"))
         #expect(TestHTTP(test).get("/v1/grep?pattern=x").status == 503)
-        #expect(test.metrics.grep.searchesRefused == 2)
+        #expect(test.metrics.grep.searchesRejected == 2)
         #expect(test.metrics.grep.incomplete == [0, 0, 0, 2, 0])
         http.close()
         #expect(face.call("GREP", "needle", "FILES").hasPrefix("*2\r\n*50\r\n"))
@@ -169,21 +169,21 @@ struct GrepBudgetTests {
 
     @Test("an owner that refuses at once ends nothing that others were to be asked")
     func refusedAtOnce() throws {
-        let test = Self.node { $0.limits.searches = 0 }
+        let test = Self.node { $0.limits.maxConcurrentSearches = 0 }
         let partitions = Partition.all.map { $0 }
         let halves = [
             test.node.id: PartitionSet(Array(partitions.prefix(512))),
             NodeID(high: .max, low: 1): PartitionSet(Array(partitions.suffix(512))),
             NodeID(high: 0, low: 1): PartitionSet(),
         ]
-        var stream = GrepStream(
+        var stream = CoordinatedGrep(
             query: GrepQuery("needle"), session: 77, deadline: test.now.instant + .seconds(30),
             batchDocuments: 512, now: test.now.instant)
-        stream.waiting = RequestID(session: 77, number: 1)
+        stream.pendingRequest = RequestID(session: 77, number: 1)
         test.node.greps.streams[9] = stream
         test.node.effects = []
         test.change {
-            $0.greps.open(halves, after: nil, tried: GrepTrials(), for: 9, &$0.context)
+            $0.greps.open(halves, after: nil, attempts: SearchAttempts(), for: 9, &$0.context)
         }
         let failures = test.node.effects.compactMap { effect -> Failure? in
             guard case .reply(.failure(let failure), _) = effect else { return nil }
@@ -191,7 +191,7 @@ struct GrepBudgetTests {
         }
         // The other half went to this node as well, and neither was lost on the way.
         #expect(failures.map(\.code) == [.overloaded])
-        #expect(test.metrics.grep.searchesRefused == 2)
+        #expect(test.metrics.grep.searchesRejected == 2)
     }
 
     @Test("when time is over, what was found and has no certain place is named as missing (G2)")
@@ -199,17 +199,17 @@ struct GrepBudgetTests {
         let halves = [Partition.all.prefix(512), Partition.all.suffix(512)].map {
             PartitionSet(Array($0))
         }
-        var stream = GrepStream(
+        var stream = CoordinatedGrep(
             query: GrepQuery("needle"), session: 1, deadline: .distantFuture, batchDocuments: 512,
             now: .start)
         for (number, half) in halves.enumerated() {
             stream.add(
-                GrepStream.Source(
+                CoordinatedGrep.ReplicaSearch(
                     owner: NodeID(high: 1, low: UInt64(number)), partitions: half,
-                    search: UInt64(number), asked: .start, deadline: .distantFuture))
+                    search: UInt64(number), requestedAt: .start, deadline: .distantFuture))
         }
         let hit = DocumentHit(key: "k", version: .zero, matchingLines: 1)
-        stream.receive(GrepBatchMessage(number: 0, .whole, hits: [hit]), from: 0, now: .start)
+        stream.receive(GrepBatchMessage(number: 0, .complete, hits: [hit]), from: 0, now: .start)
         #expect(stream.take() == [], "the other one may have an earlier key")
         stream.stop()
         #expect(stream.take() == [] && stream.isDone)
@@ -218,30 +218,30 @@ struct GrepBudgetTests {
 
     @Test("parts that an owner refuses for two reasons both go to others, whoever answers at once")
     func twoReasons() throws {
-        let test = Self.node { $0.limits.searches = 0 }
+        let test = Self.node { $0.limits.maxConcurrentSearches = 0 }
         let peer = NodeID(high: .max, low: 1)
         let halves = [Partition.all.prefix(512), Partition.all.suffix(512)].map {
             PartitionSet(Array($0))
         }
-        var stream = GrepStream(
+        var stream = CoordinatedGrep(
             query: GrepQuery("needle"), session: 77, deadline: test.now.instant + .seconds(30),
             batchDocuments: 512, now: test.now.instant)
-        stream.waiting = RequestID(session: 77, number: 1)
+        stream.pendingRequest = RequestID(session: 77, number: 1)
         stream.add(
-            GrepStream.Source(
+            CoordinatedGrep.ReplicaSearch(
                 owner: peer, partitions: PartitionSet(Partition.all), search: 5,
-                asked: test.now.instant, deadline: .distantFuture))
+                requestedAt: test.now.instant, deadline: .distantFuture))
         test.node.greps.streams[9] = stream
-        test.node.greps.streamOfSearch[5] = 9
+        test.node.greps.streamIDBySearch[5] = 9
         test.node.effects = []
-        let refusals = GrepRefusals(foreign: halves[0], behind: halves[1])
+        let refusals = SkippedPartitions(unavailable: halves[0], stale: halves[1])
         test.change {
             $0.greps.onGrepBatch(
-                GrepBatchMessage(number: 0, .whole, refusals: refusals), of: 5, &$0.context,
+                GrepBatchMessage(number: 0, .complete, skipped: refusals), of: 5, &$0.context,
                 $0.replica)
         }
         // Both were asked of this node, which runs as many searches as it may.
-        #expect(test.metrics.grep.searchesRefused == 2)
+        #expect(test.metrics.grep.searchesRejected == 2)
     }
 
     @Test("a document whose lines fit no frame is cut, and others are searched (G3)")

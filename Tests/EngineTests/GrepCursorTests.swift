@@ -32,11 +32,11 @@ struct GrepCursorTests {
     @Test("comes back as it was, whatever the page's size and what was seen meanwhile")
     func roundTrip() throws {
         let longest = GrepCursor(
-            GrepPosition(key: Key([UInt8](repeating: 9, count: Key.longest)), line: .max),
+            GrepPosition(key: Key([UInt8](repeating: 9, count: Key.maxLength)), line: .max),
             notBefore: WallTime(milliseconds: 1_700_000_000_000))
         for cursor in [Self.cursor, longest, GrepCursor(GrepPosition(key: "k"), notBefore: nil)] {
-            let text = cursor.sealed(for: Self.query, cluster: Self.cluster)
-            #expect(text.utf8.count <= GrepCursor.longest)
+            let text = cursor.encoded(for: Self.query, cluster: Self.cluster)
+            #expect(text.utf8.count <= GrepCursor.maxLength)
             var query = Self.query
             query.limit = 3
             query.cursor = text
@@ -47,46 +47,48 @@ struct GrepCursorTests {
 
     @Test("changed anywhere, cut or made longer it is refused")
     func forged() {
-        let text = Self.cursor.sealed(for: Self.query, cluster: Self.cluster)
+        let text = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
         for index in text.indices {
             for letter in ["A", "z", "_", "=", "é"] as [Character] where letter != text[index] {
                 let other = text[..<index] + String(letter) + text[text.index(after: index)...]
-                #expect(Self.failure(String(other)) == GrepCursor.forged)
+                #expect(Self.failure(String(other)) == GrepCursor.invalid)
             }
-            #expect(Self.failure(String(text[..<index])) == GrepCursor.forged)
+            #expect(Self.failure(String(text[..<index])) == GrepCursor.invalid)
         }
-        #expect(Self.failure(text + "A") == GrepCursor.forged)
-        #expect(Self.failure(String(repeating: "A", count: 200_000)) == GrepCursor.forged)
-        #expect(GrepCursor.forged.code.rawValue == "bad-cursor")
+        #expect(Self.failure(text + "A") == GrepCursor.invalid)
+        #expect(Self.failure(String(repeating: "A", count: 200_000)) == GrepCursor.invalid)
+        #expect(GrepCursor.invalid.code.rawValue == "bad-cursor")
     }
 
     @Test("of another cluster it is refused")
     func foreign() {
-        let text = Self.cursor.sealed(for: Self.query, cluster: Self.cluster)
-        #expect(Self.failure(text, cluster: NodeID(high: 1, low: 42)) == GrepCursor.forged)
+        let text = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
+        #expect(Self.failure(text, cluster: NodeID(high: 1, low: 42)) == GrepCursor.invalid)
         #expect(Self.failure(text) == nil)
     }
 
     @Test(
         "of another query it is refused",
         arguments: [
-            { $0.pattern = "needles" }, { $0.options.ignoresCase = true }, { $0.output = .counts },
-            { $0.before = 1 }, { $0.after = 1 }, { $0.keyPrefix = [1] }, { $0.filter.globs = [] },
+            { $0.pattern = "needles" }, { $0.options.ignoresCase = true },
+            { $0.output = .lineCounts },
+            { $0.contextBefore = 1 }, { $0.contextAfter = 1 }, { $0.keyPrefix = [1] },
+            { $0.filter.globs = [] },
             { $0.filter.contentType = .json }, { $0.filter.jsonPath = "$.a" },
-            { $0.limitPerDocument = 1 }, { $0.binary = .isSkipped },
+            { $0.limitPerDocument = 1 }, { $0.binary = .skip },
             { $0.filter.notBefore = WallTime(milliseconds: 5) },
         ] as [@Sendable (inout GrepQuery) -> Void])
     func otherQuery(_ change: @Sendable (inout GrepQuery) -> Void) {
-        let text = Self.cursor.sealed(for: Self.query, cluster: Self.cluster)
+        let text = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
         var query = Self.query
         change(&query)
-        #expect(Self.failure(text, for: query) == GrepCursor.otherQuery)
+        #expect(Self.failure(text, for: query) == GrepCursor.queryMismatch)
     }
 
     @Test("noise is refused")
     func noise() {
         var generator = SeededGenerator(seed: 5)
-        let sample = Self.cursor.sealed(for: Self.query, cluster: Self.cluster)
+        let sample = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
         for _ in 0..<5000 {
             var bytes = Array(sample.utf8)
             if generator.next() % 2 == 0 {
@@ -97,7 +99,7 @@ struct GrepCursorTests {
                 bytes[Int(generator.next() % UInt64(bytes.count))] ^= 1
             }
             let text = String(decoding: bytes, as: UTF8.self)
-            if Self.failure(text) != GrepCursor.forged {
+            if Self.failure(text) != GrepCursor.invalid {
                 Issue.record("\(text)")
                 return
             }

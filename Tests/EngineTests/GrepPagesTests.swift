@@ -26,13 +26,13 @@ struct GrepPagesTests {
         query.options.ignoresCase = Bool.random(using: &dice)
         query.options.inverted = Int.random(in: 0..<4, using: &dice) == 0
         query.output =
-            [.lines, .lines, .lines, .counts, .keys, .matchCounts, .keysWithoutMatch]
+            [.lines, .lines, .lines, .lineCounts, .keys, .matchCounts, .keysWithoutMatch]
             .randomElement(using: &dice)!
         if Int.random(in: 0..<3, using: &dice) == 0 { query.limitPerDocument = 2 }
         if Int.random(in: 0..<4, using: &dice) == 0 { query.keyPrefix = Array("s".utf8) }
         if Bool.random(using: &dice) {
-            query.before = Int.random(in: 0..<4, using: &dice)
-            query.after = Int.random(in: 0..<4, using: &dice)
+            query.contextBefore = Int.random(in: 0..<4, using: &dice)
+            query.contextAfter = Int.random(in: 0..<4, using: &dice)
         }
         return query
     }
@@ -59,11 +59,11 @@ struct GrepPagesTests {
 
     @Test("many batches are the one answer, in its order (G1)", arguments: [1, 2, 7, 256])
     func batches(documents: Int) throws {
-        let test = TestNode { $0.limits.searchBatch = documents }
+        let test = TestNode { $0.limits.searchBatchSize = documents }
         let face = TestFace(test)
         let keys = (0..<60).map { "k\($0)" }
         for key in keys { #expect(face.call("SET", key, "needle of \(key)") == "+OK\r\n") }
-        for output in [GrepQuery.Output.lines, .counts] {
+        for output in [GrepQuery.Output.lines, .lineCounts] {
             var query = GrepQuery("needle")
             query.output = output
             let answer = try test.grep(query)
@@ -82,7 +82,7 @@ struct GrepPagesTests {
         }
         for _ in 0..<60 {
             var query = Self.query(&dice)
-            query.binary = [.isSkipped, .isReported, .endsLines].randomElement(using: &dice)!
+            query.binary = [.skip, .report, .splitAtNUL].randomElement(using: &dice)!
             let pages = try pages(of: query, test, &dice) {}
             #expect(join(pages) == join(try test.grep(query).hits), "\(query)")
         }
@@ -132,7 +132,7 @@ struct GrepPagesTests {
         #expect(rest.hits.first?.lines.map(\.number) == [3])
         #expect(rest.summary.cursor == nil && !rest.summary.limitReached)
         query.pattern = "other"
-        #expect(throws: GrepCursor.otherQuery) { try test.grep(query) }
+        #expect(throws: GrepCursor.queryMismatch) { try test.grep(query) }
     }
 
     @Test("the age of what is searched is that of the first page")

@@ -57,7 +57,7 @@ struct SeenCase: Sendable, CustomTestStringConvertible {
 
 @Suite("A grep that names what was seen (G4)")
 struct GrepSeenTests {
-    private static func query(_ seen: [GrepQuery.Seen]) -> GrepQuery {
+    private static func query(_ seen: [GrepQuery.KeyVersion]) -> GrepQuery {
         var query = GrepQuery("needle")
         query.atLeast = seen
         return query
@@ -80,22 +80,22 @@ struct GrepSeenTests {
         let partition = Partition(of: "k")
         if let record = seen.record { Self.merge(test, record) }
         if let stable = seen.stable {
-            var horizons = test.node.replica.fenceTable
-            horizons.begin(partition, above: SeenCase.version(stable).clock)
+            var horizons = test.node.replica.horizons
+            horizons.reset(partition, above: SeenCase.version(stable).clock)
             test.node.replica.restoreHorizon(horizons.entry(of: partition))
         }
         let all = PartitionSet(Partition.all)
-        let named = [GrepQuery.Seen("k", SeenCase.version(seen.seen))]
-        func refusals(_ partitions: PartitionSet) -> GrepRefusals {
-            test.node.greps.refusals(
+        let named = [GrepQuery.KeyVersion("k", SeenCase.version(seen.seen))]
+        func refusals(_ partitions: PartitionSet) -> SkippedPartitions {
+            test.node.greps.skippedPartitions(
                 of: GrepOpenMessage(
                     partitions: partitions, after: nil, query: Self.query(named)),
                 test.node.context, test.node.replica)
         }
         let refused = refusals(all)
-        #expect(refused.foreign.isEmpty)
-        #expect(refused.behind.elements == (seen.isBehind ? [partition] : []))
-        #expect(refused.lacking == (seen.isLacking ? ["k"] : []))
+        #expect(refused.unavailable.isEmpty)
+        #expect(refused.stale.elements == (seen.isBehind ? [partition] : []))
+        #expect(refused.missingKeys == (seen.isLacking ? ["k"] : []))
         // What it is not asked for it need not have.
         var others = all
         others.remove(partition)
@@ -135,7 +135,7 @@ struct GrepSeenTests {
     func fresh() throws {
         let test = TestNode()
         Self.merge(test, Self.value("k", -100))
-        let seen = [GrepQuery.Seen("k", SeenCase.version(-100))]
+        let seen = [GrepQuery.KeyVersion("k", SeenCase.version(-100))]
         let answer = try Self.run(test, Self.query(seen))
         #expect(answer.summary.isComplete && answer.keys == ["k"] && answer.time == .zero)
     }
@@ -144,7 +144,7 @@ struct GrepSeenTests {
     func waits() throws {
         let test = TestNode()
         for key in ["a", "k", "z"] as [Key] { Self.merge(test, Self.value(key, -100)) }
-        let seen = [GrepQuery.Seen("k", SeenCase.version(-50))]
+        let seen = [GrepQuery.KeyVersion("k", SeenCase.version(-50))]
         var asked = 0
         let answer = try Self.run(test, Self.query(seen)) { time in
             asked = Int(test.metrics.grep.searches)
@@ -163,7 +163,7 @@ struct GrepSeenTests {
         for key in ["a", "k", "z"] as [Key] { Self.merge(test, Self.value(key, -100)) }
         let long = [UInt8](repeating: 46, count: 9_000)
         Self.merge(test, Record(key: "b", version: SeenCase.version(-100), value: long))
-        let seen = [GrepQuery.Seen("k", SeenCase.version(-50))]
+        let seen = [GrepQuery.KeyVersion("k", SeenCase.version(-50))]
         let answer = try Self.run(test, Self.query(seen))
         #expect(answer.summary.reasons == [.stale] && answer.summary.reasonNames == ["stale"])
         #expect(answer.summary.missing == [Partition(of: "k")] && !answer.summary.isComplete)
@@ -179,7 +179,7 @@ struct GrepSeenTests {
     func deadline() throws {
         let test = TestNode()
         Self.merge(test, Self.value("k", -100))
-        let seen = [GrepQuery.Seen("k", SeenCase.version(-50))]
+        let seen = [GrepQuery.KeyVersion("k", SeenCase.version(-50))]
         let answer = try Self.run(test, Self.query(seen), deadline: .milliseconds(300))
         #expect(answer.summary.reasons == [.stale, .deadline])
         #expect(answer.summary.missing == [Partition(of: "k")])
@@ -193,23 +193,23 @@ struct GrepSeenTests {
     func gone() throws {
         let test = TestNode()
         Self.merge(test, Self.value("a", -100))
-        let seen = [GrepQuery.Seen("k", SeenCase.version(-50))]
+        let seen = [GrepQuery.KeyVersion("k", SeenCase.version(-50))]
         let answer = try Self.run(test, Self.query(seen))
         #expect(answer.summary.isComplete && answer.keys == ["a"])
     }
 
     @Test("of its keys all owners must lack the same one")
     func lacking() {
-        let seen = ["a", "b"].map { GrepQuery.Seen(Key($0), SeenCase.version(-50)) }
+        let seen = ["a", "b"].map { GrepQuery.KeyVersion(Key($0), SeenCase.version(-50)) }
         let owners = (1...3).map { NodeID(high: 0, low: $0) }
-        var stream = GrepStream(
+        var stream = CoordinatedGrep(
             query: Self.query(seen), session: 1, deadline: .distantFuture, batchDocuments: 512,
             now: .start)
         for (owner, keys) in zip(owners, [["a"], ["b"], ["a", "b", "c"]]) {
-            stream.learn(lacking: keys.map { Key($0) }, at: owner) { _ in owners }
+            stream.recordKeys(missing: keys.map { Key($0) }, at: owner) { _ in owners }
         }
         #expect(stream.query.atLeast == seen)
-        stream.learn(lacking: ["b"], at: owners[0]) { _ in owners }
+        stream.recordKeys(missing: ["b"], at: owners[0]) { _ in owners }
         #expect(stream.query.atLeast.map(\.key) == ["a"])
     }
 
@@ -219,7 +219,7 @@ struct GrepSeenTests {
         func failure(_ count: Int, keyLength: Int) -> Failure? {
             let seen = (0..<count).map { number in
                 let zeroes = String(repeating: "0", count: keyLength - "\(number)".count)
-                return GrepQuery.Seen(Key(zeroes + "\(number)"), .zero)
+                return GrepQuery.KeyVersion(Key(zeroes + "\(number)"), .zero)
             }
             do {
                 _ = try test.grep(Self.query(seen))
@@ -228,9 +228,9 @@ struct GrepSeenTests {
                 return error
             }
         }
-        #expect(failure(GrepQuery.mostSeen, keyLength: 5) == nil)
+        #expect(failure(GrepQuery.maxKeyVersions, keyLength: 5) == nil)
         #expect(failure(16, keyLength: 65_535) == nil)
-        let many = failure(GrepQuery.mostSeen + 1, keyLength: 5)
+        let many = failure(GrepQuery.maxKeyVersions + 1, keyLength: 5)
         #expect(many?.code == .tooLarge && many?.message.contains("10001 versions") == true)
         let long = failure(17, keyLength: 65_535)
         #expect(long?.code == .tooLarge && long?.message.contains("1114095 bytes") == true)
@@ -266,22 +266,22 @@ struct GrepSeenTests {
         // More than one batch.
         for number in 0..<1100 { Self.merge(test, Self.value(Key("k\(number)"), -100)) }
         let id = RequestID(session: 3, number: 1)
-        func open(_ seen: [GrepQuery.Seen]) -> [SearchTask] {
+        func open(_ seen: [GrepQuery.KeyVersion]) -> [SearchTask] {
             test.node.handle(.request(.grep(Self.query(seen)), id, deadline: nil), at: test.now)
             defer { test.node.effects = [] }
             return test.effects.compactMap { if case .search(let task) = $0 { task } else { nil } }
         }
-        var runs = SearchRuns()
+        var runs = SearchScheduler()
         let before = try #require(open([]).first)
         let same = try #require(open([.init("k0", SeenCase.version(-100))]).first)
         Self.merge(test, Self.value("k0", -50))
         let after = try #require(open([.init("k0", SeenCase.version(-50))]).first)
         #expect(before.query == same.query && before.query == after.query)
         // The first has begun, so the last must not join it.
-        runs.open(before, now: test.now.instant)
+        runs.submit(before, now: test.now.instant)
         var reports = runs.advance(clock: { test.now.instant })
-        runs.open(same, now: test.now.instant)
-        runs.open(after, now: test.now.instant)
+        runs.submit(same, now: test.now.instant)
+        runs.submit(after, now: test.now.instant)
         while runs.hasWork { reports += runs.advance(clock: { test.now.instant }) }
         func version(_ task: SearchTask) -> Version? {
             reports.filter { $0.id == task.id }.flatMap(\.hits).first { $0.key == "k0" }?.version

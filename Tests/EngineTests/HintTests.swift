@@ -19,7 +19,7 @@ struct HintTests {
             value: [UInt8](repeating: 7, count: value))
         return Hint(
             key: key, version: version, partition: Partition(of: key), record: record.encoded(),
-            began: began)
+            missedAt: began)
     }
 
     private static func settings(memory: Int = 1 << 20, perNode: Int = 1 << 20) -> HintSettings {
@@ -30,12 +30,12 @@ struct HintTests {
     }
 
     /// Sends and acknowledges until there is nothing more; what was sent, in order.
-    private static func drain(_ state: inout Hints, _ owner: NodeID) -> [Hint] {
+    private static func drain(_ state: inout HintedHandoff, _ owner: NodeID) -> [Hint] {
         var drained: [Hint] = []
-        while let hint = state.update(owner, { $0.takeNext(now: .start) }) {
+        while let hint = state.update(owner, { $0.nextToReplay(now: .start) }) {
             state.update(owner) { target in
-                target.sending(hint, 1, deadline: .distantFuture)
-                target.finish(1)
+                target.markInFlight(hint, 1, deadline: .distantFuture)
+                target.markDelivered(1)
             }
             drained.append(hint)
         }
@@ -45,7 +45,7 @@ struct HintTests {
     @Test("the newest version of a key is kept, whatever the order of arrival (H1)")
     func coalescing() {
         for order in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [3, 1, 2]] as [[UInt64]] {
-            var state = Hints()
+            var state = HintedHandoff()
             for clock in order {
                 let dropped = state.add(
                     Self.hint("k", clock: clock, value: Int(clock) * 10), for: Self.owner,
@@ -61,7 +61,7 @@ struct HintTests {
 
     @Test("past the room of one owner its largest partition goes, and only that one (H1)")
     func roomOfAnOwner() throws {
-        var state = Hints()
+        var state = HintedHandoff()
         let settings = Self.settings(perNode: 4000)
         #expect(state.add(Self.hint("small"), for: Self.owner, settings).isEmpty)
         #expect(state.add(Self.hint("other", value: 3000), for: Self.other, settings).isEmpty)
@@ -75,7 +75,7 @@ struct HintTests {
         // What follows for that partition has no room until the owner is back.
         let next = Self.hint("large", clock: 9)
         #expect(state.add(next, for: Self.owner, settings).map(\.partition) == [large.partition])
-        state.update(Self.owner) { $0.welcome() }
+        state.update(Self.owner) { $0.resetAfterConnect() }
         #expect(state.add(next, for: Self.owner, settings).isEmpty)
         let keys = Set(Self.drain(&state, Self.owner).map(\.key))
         #expect(keys == ["small", "third", "large"])
@@ -84,7 +84,7 @@ struct HintTests {
 
     @Test("past the room of all owners the largest partition of any goes (H1)")
     func roomOfAll() {
-        var state = Hints()
+        var state = HintedHandoff()
         let settings = Self.settings(memory: 4000)
         #expect(state.add(Self.hint("a", value: 2500), for: Self.other, settings).isEmpty)
         let dropped = state.add(Self.hint("b", value: 1500), for: Self.owner, settings)
@@ -98,7 +98,7 @@ struct HintTests {
 
     @Test("what is too old ends its partition, and says so (H1)")
     func age() throws {
-        var state = Hints()
+        var state = HintedHandoff()
         let old = Self.hint("old")
         #expect(state.add(old, for: Self.owner, Self.settings()).isEmpty)
         // A newer version of the key does not make the owner less late.
@@ -117,38 +117,40 @@ struct HintTests {
 
     @Test("an owner has no more to answer than its window, and goes on after each answer (H2)")
     func pace() {
-        var state = Hints()
+        var state = HintedHandoff()
         for index in 0..<300 {
             _ = state.add(Self.hint("k\(index)"), for: Self.owner, Self.settings())
         }
         var sent: [UInt64] = []
-        while let hint = state.update(Self.owner, { $0.takeNext(now: .start) }) {
+        while let hint = state.update(Self.owner, { $0.nextToReplay(now: .start) }) {
             let number = UInt64(sent.count)
-            state.update(Self.owner) { $0.sending(hint, number, deadline: .start + .seconds(5)) }
+            state.update(Self.owner) {
+                $0.markInFlight(hint, number, deadline: .start + .seconds(5))
+            }
             sent.append(number)
         }
-        #expect(sent.count == HintSettings.replayCount)
+        #expect(sent.count == HintSettings.maxInFlight)
         #expect(state.count == 300)
-        state.update(Self.owner) { $0.finish(3) }
-        let next = state.update(Self.owner) { $0.takeNext(now: .start) }
+        state.update(Self.owner) { $0.markDelivered(3) }
+        let next = state.update(Self.owner) { $0.nextToReplay(now: .start) }
         #expect(next != nil)
         // Silence: everything that was sent is sent again, after a pause that grows.
         let late = Instant.start + .seconds(5)
         state.update(Self.owner) { target in
-            for number in target.overdue(at: late) { target.putBack(number) }
+            for number in target.overdue(at: late) { target.requeue(number) }
             target.backOff(now: late)
         }
-        let early = state.update(Self.owner) { $0.takeNext(now: late + .milliseconds(999)) }
+        let early = state.update(Self.owner) { $0.nextToReplay(now: late + .milliseconds(999)) }
         #expect(early == nil)
-        let again = state.update(Self.owner) { $0.takeNext(now: late + .seconds(1)) }
+        let again = state.update(Self.owner) { $0.nextToReplay(now: late + .seconds(1)) }
         #expect(again != nil)
         state.update(Self.owner) { $0.backOff(now: late + .seconds(1)) }
-        #expect(state.targets[Self.owner]?.resumes == late + .seconds(3))
+        #expect(state.targets[Self.owner]?.resumeAt == late + .seconds(3))
     }
 
     @Test("replay goes from partition to partition, each in the order of its first miss (H2)")
     func order() {
-        var state = Hints()
+        var state = HintedHandoff()
         for index in 0..<64 {
             _ = state.add(
                 Self.hint("key \(index % 40)", clock: UInt64(index + 1)),
@@ -174,8 +176,8 @@ struct HintTests {
             record: hint.record, partition: hint.partition,
             purpose: .readRepair(ReadRepair(version: hint.version, owner: Self.owner)),
             deadline: test.now.instant)
-        test.change { $0.hints.keep(of: write, for: [$0.id, Self.owner], &$0.context) }
-        #expect(test.node.hints.owners == [Self.owner])
+        test.change { $0.handoff.storeHint(of: write, for: [$0.id, Self.owner], &$0.context) }
+        #expect(test.node.handoff.owners == [Self.owner])
         #expect(test.node.pendingWork.hints == 1)
     }
 }

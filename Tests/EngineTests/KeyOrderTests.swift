@@ -9,17 +9,17 @@ struct KeyOrderTests {
     private static let written = Version(clock: HybridClock(rawValue: 7), origin: 1)
 
     private static func enter(
-        _ order: inout KeyOrder, _ request: Request, _ number: UInt64, session: UInt64 = 1
+        _ order: inout PerKeySequencer, _ request: Request, _ number: UInt64, session: UInt64 = 1
     ) -> Bool {
         guard let key = request.orderedKey else { return false }
-        return order.enter(
-            KeyOrder.line(of: session, key), request,
+        return order.admit(
+            PerKeySequencer.queueID(of: session, key), request,
             RequestID(session: session, number: number), deadline: .distantFuture)
     }
 
     @Test("begin one after the other, and others do not wait for them")
     func oneAfterTheOther() {
-        var order = KeyOrder()
+        var order = PerKeySequencer()
         #expect(Self.enter(&order, .delete("k", nil), 1))
         #expect(!Self.enter(&order, .set("k", value: [1, 2], .bytes, .never, nil), 2))
         #expect(!Self.enter(&order, .get("k", nil), 3))
@@ -27,51 +27,51 @@ struct KeyOrderTests {
         #expect(Self.enter(&order, .get("k", nil), 5, session: 2))
         #expect(order.bytes == 2)
         #expect(order.takeReady() == nil)
-        let line = KeyOrder.line(of: 1, "k")
-        order.answered(line, wrote: Self.written)
+        let line = PerKeySequencer.queueID(of: 1, "k")
+        order.complete(line, wrote: Self.written)
         #expect(order.takeReady()?.waiting.id.number == 2)
         #expect(order.bytes == 0)
-        order.answered(line, wrote: Self.written)
+        order.complete(line, wrote: Self.written)
         let last = order.takeReady()
         #expect(last?.waiting.id.number == 3)
         #expect(last?.after.clock.rawValue == 7, "it reads nothing older than what was written")
-        order.answered(line, wrote: .zero)
+        order.complete(line, wrote: .zero)
         #expect(order.takeReady() == nil)
         #expect(Self.enter(&order, .get("k", nil), 6), "the line is over")
     }
 
     @Test("equal reads that wait share one answer, up to the next write")
     func equalReads() {
-        var order = KeyOrder()
+        var order = PerKeySequencer()
         _ = Self.enter(&order, .delete("k", nil), 1)
         for number: UInt64 in 2...4 { _ = Self.enter(&order, .get("k", nil), number) }
         _ = Self.enter(&order, .delete("k", nil), 5)
         _ = Self.enter(&order, .get("k", nil), 6)
-        let line = KeyOrder.line(of: 1, "k")
-        order.answered(line, wrote: Self.written)
+        let line = PerKeySequencer.queueID(of: 1, "k")
+        order.complete(line, wrote: Self.written)
         #expect(order.takeReady()?.waiting.id.number == 2)
-        #expect(order.takeEqual(line, to: .get("k", nil)).map(\.number) == [3, 4])
+        #expect(order.takeIdentical(line, to: .get("k", nil)).map(\.number) == [3, 4])
     }
 
     @Test("operations that wait are done in one step, up to what is none or a script")
     func operations() {
-        var order = KeyOrder()
-        let count = { (number: UInt64) in (Request.operate("k", Operation("incr")), number) }
+        var order = PerKeySequencer()
+        let count = { (number: UInt64) in (Request.atomic("k", AtomicCommand("incr")), number) }
         for (request, number) in (1...300).map(count) { _ = Self.enter(&order, request, number) }
         _ = Self.enter(&order, .get("k", nil), 301)
-        _ = Self.enter(&order, .operate("k", Operation("incr")), 302)
-        let line = KeyOrder.line(of: 1, "k")
-        #expect(order.takeOperations(line).map(\.id.number) == Array(2...256))
-        #expect(order.takeOperations(line).map(\.id.number) == Array(257...300))
-        #expect(order.takeOperations(line).isEmpty)
-        #expect(order.takeEqual(line, to: .get("k", nil)).count == 1)
-        #expect(order.takeOperations(line).map(\.id.number) == [302])
+        _ = Self.enter(&order, .atomic("k", AtomicCommand("incr")), 302)
+        let line = PerKeySequencer.queueID(of: 1, "k")
+        #expect(order.takeBatchableCommands(line).map(\.id.number) == Array(2...256))
+        #expect(order.takeBatchableCommands(line).map(\.id.number) == Array(257...300))
+        #expect(order.takeBatchableCommands(line).isEmpty)
+        #expect(order.takeIdentical(line, to: .get("k", nil)).count == 1)
+        #expect(order.takeBatchableCommands(line).map(\.id.number) == [302])
         #expect(order.bytes == 0)
     }
 
     @Test("a thousand that fail at once need no deep stack")
     func manyFailures() {
-        let test = TestNode { $0.expected = 3 }
+        let test = TestNode { $0.expectedNodes = 3 }
         for number in 0..<100_000 as Range<UInt64> {
             let id = RequestID(session: 1, number: number)
             test.node.handle(.request(.get("k", nil), id, deadline: nil), at: test.now)
@@ -85,7 +85,7 @@ struct LineSetTests {
     @Test("holds what a set holds, also when many belong to one place and most go again")
     func behavesAsSet() {
         var random = SeededGenerator(seed: 5)
-        var lines = LineSet()
+        var lines = QueueIDSet()
         var known: Set<UInt64> = []
         for round in 0..<20_000 {
             // Few places at first, and then more than fit.
@@ -99,7 +99,7 @@ struct LineSetTests {
                 known.insert(name)
             }
             #expect(lines.contains(name) == known.contains(name))
-            if round % 500 == 0 { lines.giveBackRoom() }
+            if round % 500 == 0 { lines.releaseSpareCapacity() }
         }
         #expect(lines.count == known.count)
         #expect(known.allSatisfy { lines.contains($0) })

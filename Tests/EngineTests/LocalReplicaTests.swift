@@ -53,10 +53,10 @@ struct LocalReplicaTests {
     @Test("a partition that missed writes counts for quorums until it matches another owner")
     func catchingUp() {
         adopt(owners: [0, 1, 2])
-        test.node.withReplica { $0.noteAbsence($1) }
+        test.node.withReplica { $0.markAllBehind($1) }
         #expect(state == .catchingUp)
         #expect(write(at: -1) == .accepted)
-        test.node.replica.partitions.matched(
+        test.node.replica.partitions.recordMatch(
             partition, with: peers[0], at: test.now.instant, needed: 1)
         #expect(state == .inSync)
     }
@@ -64,13 +64,13 @@ struct LocalReplicaTests {
     @Test("a partition that lost data counts for no quorum until it is copied from both peers")
     func recovering() {
         adopt(owners: [0, 1, 2])
-        test.node.withReplica { $0.lacks(partition, &$1) }
+        test.node.withReplica { $0.markDataLost(partition, &$1) }
         #expect(state == .recovering(hasMissedWrites: false))
-        #expect(write(at: -1) == .held)
-        test.node.withReplica { $0.noteAbsence($1) }
-        test.node.replica.partitions.copied(partition, from: peers[0], peerIsInSync: true)
+        #expect(write(at: -1) == .acceptedWhileRecovering)
+        test.node.withReplica { $0.markAllBehind($1) }
+        test.node.replica.partitions.recordCopy(partition, from: peers[0], peerIsInSync: true)
         #expect(state == .recovering(hasMissedWrites: true))
-        test.node.replica.partitions.copied(partition, from: peers[1], peerIsInSync: true)
+        test.node.replica.partitions.recordCopy(partition, from: peers[1], peerIsInSync: true)
         #expect(state == .catchingUp)
     }
 
@@ -81,7 +81,7 @@ struct LocalReplicaTests {
         #expect(test.node.store.liveKeys == 1)
         test.node.replica.reset(partition, upTo: clock(-5))
         #expect(test.node.store.liveKeys == 0)
-        #expect(test.node.replica.fenceTable[partition].stable == clock(-5))
+        #expect(test.node.replica.horizons[partition].stable == clock(-5))
         _ = write(at: -10)
         #expect(test.node.store.liveKeys == 0)
         #expect(write(at: -1) == .accepted)
@@ -91,8 +91,8 @@ struct LocalReplicaTests {
     func leftOut() {
         adopt(owners: [0, 1, 2])
         #expect(write(at: -10) == .accepted)
-        let mark = FenceMark(fence: clock(-5), stable: clock(-5))
-        let wasReset = test.node.withReplica { $0.learn(mark, of: partition, &$1) }
+        let mark = PurgeHorizon(limit: clock(-5), stable: clock(-5))
+        let wasReset = test.node.withReplica { $0.adoptHorizon(mark, of: partition, &$1) }
         #expect(wasReset)
         #expect(test.node.store.liveKeys == 0)
         #expect(state.isRecovering)

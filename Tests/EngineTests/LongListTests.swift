@@ -11,7 +11,7 @@ import Testing
 @Suite("Lists in pieces")
 struct LongListTests {
     private static func face(piece: Int) -> TestFace {
-        TestFace(TestNode { $0.limits.listPiece = piece })
+        TestFace(TestNode { $0.limits.chunkSize = piece })
     }
 
     private static let script =
@@ -131,7 +131,7 @@ extension TestFace {
 }
 
 extension TestNode {
-    var pieces: Int { node.replica.store.pieces }
+    var pieces: Int { node.replica.store.chunks }
 
     /// Bytes of all records that were ever stored, as long as nothing is cleaned.
     fileprivate var written: Int {

@@ -12,7 +12,7 @@ import Testing
 @Suite("Hashes, sets, sorted sets and streams in pieces")
 struct LongTableTests {
     private static func face(piece: Int) -> TestFace {
-        TestFace(TestNode { $0.limits.listPiece = piece })
+        TestFace(TestNode { $0.limits.chunkSize = piece })
     }
 
     private static let script =
@@ -172,17 +172,20 @@ struct LongTableTests {
         var dice = SeededGenerator(seed: 5)
         let record = "\t2\n\ta.0-1\t3\t20\t0\n\tb.1-2\t4\t30\t99999\n\tc.2-3\t7\t50\ta\t5\n"
         let types: [(ContentType, [[String]])] = [
-            (.longHash, [["hset", "f", "v"], ["hget", "f"], ["hgetall"], ["hdel", "a", "b"]]),
-            (.longSet, [["sadd", "f", "v"], ["spop", "3"], ["smembers"], ["sscan", "7"]]),
             (
-                .longSortedSet,
+                .chunkedHash,
+                [["hset", "f", "v"], ["hget", "f"], ["hgetall"], ["hdel", "a", "b"]]
+            ),
+            (.chunkedSet, [["sadd", "f", "v"], ["spop", "3"], ["smembers"], ["sscan", "7"]]),
+            (
+                .chunkedSortedSet,
                 [
                     ["zadd", "1", "f", "2", "a"], ["zrem", "a", "b"], ["zrange", "0", "-1"],
                     ["zrank", "a"], ["zcount", "1", "9"], ["zpopmin", "9"], ["zadd", "7", "a"],
                 ]
             ),
             (
-                .longStream,
+                .chunkedStream,
                 [
                     ["xadd", "*", "a", "b"], ["xrange", "-", "+"], ["xdel", "1-1", "9-1"],
                     ["xrevrange", "+", "-", "COUNT", "2"], ["xtrim", "MAXLEN", "4"], ["xlen"],
@@ -205,15 +208,15 @@ struct LongTableTests {
             let (type, commands) = types[round % 4]
             var value: StoredValue? = StoredValue(bytes, type)
             // Its pieces are gone, or hold something else.
-            for name in LongList.names(in: bytes) {
+            for name in ChunkedList.names(in: bytes) {
                 let texts = ["", "a\t5\n", "f\nb\t2\nc", "1-1\ta\n5-1\tb\n"]
-                value?.texts[name] = Array(texts.randomElement(using: &dice)!.utf8)
+                value?.loadedChunks[name] = Array(texts.randomElement(using: &dice)!.utf8)
             }
             for _ in 0..<4 {
                 let words = commands.randomElement(using: &dice)!.map { Array($0.utf8) }
-                _ = Operation(words).apply(
-                    to: &value, .init(now: .init(milliseconds: 9), longestValue: 1 << 20))
-                value?.wanted = []
+                _ = AtomicCommand(words).apply(
+                    to: &value, .init(now: .init(milliseconds: 9), maxValueSize: 1 << 20))
+                value?.missingChunks = []
                 answers += 1
             }
         }

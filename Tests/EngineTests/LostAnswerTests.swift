@@ -46,7 +46,7 @@ struct LostAnswerTests {
         return found
     }
 
-    private func answer(_ number: UInt64, _ answer: ReadAnswer) {
+    private func answer(_ number: UInt64, _ answer: ReplicaReadReply) {
         let header = FrameHeader(
             kind: FrameKind.readReply.rawValue, requestID: number, epoch: 1)
         ReadReplyMessage(answer).encoded().withUnsafeBytes {
@@ -59,7 +59,7 @@ struct LostAnswerTests {
         let record = Record(
             key: "k", version: Version(clock: HybridClock(TestNode.start), origin: 5),
             kind: .value, expiry: nil, contentType: .bytes, value: [7])
-        let version = ReadAnswer(record, at: TestNode.start, withValue: false)
+        let version = ReplicaReadReply(record, at: TestNode.start, withValue: false)
         let id = RequestID(session: 1, number: 2)
         test.node.handle(.request(.get("k", .quorum), id, deadline: nil), at: test.now)
         let first = try #require(questions().first)
@@ -72,7 +72,7 @@ struct LostAnswerTests {
         let again = try #require(questions().first)
         #expect(again.wantsValue)
         test.node.effects = []
-        answer(again.number, ReadAnswer(record, at: TestNode.start))
+        answer(again.number, ReplicaReadReply(record, at: TestNode.start))
         let found = test.effects.contains {
             guard case .reply(.entry(let entry?), id) = $0 else { return false }
             return entry.value == [7]

@@ -22,13 +22,13 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     private static let partitions = PartitionSet([0, 63, 64, 1023].map { Partition(number: $0) })
     private static let digest = PartitionDigest(count: 3, low: .max, high: 1)
 
-    private static let mark = FenceMark(fence: version.clock, stable: HybridClock(rawValue: 5))
-    private static let noMarks = MarkList([], in: FenceTable())
-    private static let marks: MarkList = {
-        var table = FenceTable()
+    private static let mark = PurgeHorizon(limit: version.clock, stable: HybridClock(rawValue: 5))
+    private static let noMarks = HorizonList([], in: HorizonTable())
+    private static let marks: HorizonList = {
+        var table = HorizonTable()
         for partition in partitions.elements { table.raise(partition, to: version.clock) }
-        table.begin(Partition(number: 64), above: HybridClock(rawValue: 7))
-        return MarkList(partitions.elements + [Partition(number: 5)], in: table)
+        table.reset(Partition(number: 64), above: HybridClock(rawValue: 7))
+        return HorizonList(partitions.elements + [Partition(number: 5)], in: table)
     }()
 
     static let all =
@@ -40,13 +40,13 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         samples: [
             WriteMessage().encoded(with: record.encoded()),
             WriteMessage(expected: version).encoded(with: record.encoded()),
-            WriteMessage(ballot: version).encoded(with: record.encoded(), answers: [1, 2, 3]),
+            WriteMessage(ballot: version).encoded(with: record.encoded(), replies: [1, 2, 3]),
         ]
     ) { bytes in
         WriteMessage.decode(bytes).flatMap { message, record in
             RecordView.validated(record, checkingCRC: false).map { view in
                 message.encoded(
-                    with: Array(view.encoded), answers: Array(WriteMessage.answers(in: bytes)))
+                    with: Array(view.encoded), replies: Array(WriteMessage.replies(in: bytes)))
             }
         }
     }
@@ -55,23 +55,23 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "reclaim",
             samples: [nil, version].map {
-                ReclaimMessage(number: 7, stamp: version.clock, version: $0, key: record.key)
+                OutcomeQuery(requestID: 7, forwardedAt: version.clock, version: $0, key: record.key)
                     .encoded()
             }
-        ) { ReclaimMessage(decoding: $0)?.encoded() },
+        ) { OutcomeQuery(decoding: $0)?.encoded() },
         MessageKind(
             name: "reclaimReply",
             samples: [
-                .refused, .unknown, .taken(version, response: []),
-                .taken(version, response: [1, 2, 3]),
-            ].map { (reply: ReclaimReply) in reply.encoded() }
-        ) { ReclaimReply(decoding: $0)?.encoded() },
+                .rejected, .unknown, .accepted(version, response: []),
+                .accepted(version, response: [1, 2, 3]),
+            ].map { (reply: OutcomeReply) in reply.encoded() }
+        ) { OutcomeReply(decoding: $0)?.encoded() },
     ]
 
     private static let writeReply = MessageKind(
         name: "writeReply",
         samples: [
-            .accepted, .superseded(version), .fenced(version.clock, isNew: true),
+            .accepted, .superseded(version), .belowHorizon(version.clock, wasNeverHeld: true),
             .notOwner(epoch: 9),
             .overloaded, .refused(.badRequest),
         ].map { WriteReplyMessage($0).encoded() }
@@ -89,19 +89,19 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     private static let missed = MessageKind(
         name: "missed",
         samples: [
-            MissedMessage(owner: NodeID(high: 1, low: 2), version: version, key: record.key)
+            MissedWriteMessage(owner: NodeID(high: 1, low: 2), version: version, key: record.key)
                 .encoded()
         ]
-    ) { MissedMessage(decoding: $0)?.encoded() }
+    ) { MissedWriteMessage(decoding: $0)?.encoded() }
 
     private static let readReply = MessageKind(
         name: "readReply",
         samples: [
-            nil, .absent(), .absent(settled: version.clock, isRecovering: true),
-            ReadAnswer(version: version, state: .tombstone),
+            nil, .absent(), .absent(stablePoint: version.clock, isRecovering: true),
+            ReplicaReadReply(version: version, state: .tombstone),
             .evicted(upTo: HybridClock(rawValue: 5)),
-            ReadAnswer(record, at: WallTime(milliseconds: 1)),
-            ReadAnswer(record, at: WallTime(milliseconds: 10), isRecovering: true),
+            ReplicaReadReply(record, at: WallTime(milliseconds: 1)),
+            ReplicaReadReply(record, at: WallTime(milliseconds: 10), isRecovering: true),
         ].map { ReadReplyMessage($0).encoded() }
     ) { ReadReplyMessage(decoding: $0)?.encoded() }
 
@@ -121,33 +121,33 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 SketchMessage.open(
                     .init(
                         partitions: partitions.elements, salt: 3,
-                        limit: HybridClock(rawValue: 99), entries: 12, digest: digest,
-                        expected: 8)
+                        limit: HybridClock(rawValue: 99), entryCount: 12, digest: digest,
+                        expectedDifferences: 8)
                 ).encoded(),
             ]
         ) { SketchMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "sketchReply",
             samples: [
-                .equal, .list([]), .list([1, .max]), .busy, .gone,
+                .equal, .list([]), .list([1, .max]), .busy, .unavailable,
                 .symbols(
                     [
-                        CodedSymbol(sum: 1, check: 2, count: -3),
-                        CodedSymbol(sum: .max, check: 0, count: 1 << 40),
+                        CodedSymbol(sum: 1, checksum: 2, count: -3),
+                        CodedSymbol(sum: .max, checksum: 0, count: 1 << 40),
                     ], first: 9, entries: 400),
             ].map { (message: SketchReplyMessage) in message.encoded() }
         ) { SketchReplyMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "fetch",
             samples: [
-                .first([5, .max], marks), .first([], noMarks), .next, .done, .ended(.noRoom),
+                .first([5, .max], marks), .first([], noMarks), .next, .done, .ended(.storeFull),
             ].map { (message: FetchMessage) in message.encoded() }
         ) { FetchMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "fetchReply",
-            samples: [.page, .last, .gone].map { (status: FetchReplyMessage.Status) in
-                FetchReplyMessage(status, status == .gone ? noMarks : marks)
-                    .encoded(with: status == .gone ? [] : record.encoded())
+            samples: [.page, .last, .unknownExchange].map { (status: FetchReplyMessage.Status) in
+                FetchReplyMessage(status, status == .unknownExchange ? noMarks : marks)
+                    .encoded(with: status == .unknownExchange ? [] : record.encoded())
             }
         ) { bytes in
             FetchReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
@@ -170,52 +170,52 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         ) { WatermarkReplyMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "prepare",
-            samples: [PrepareMessage(partitions.elements[3], version.clock).encoded()]
-        ) { PrepareMessage(decoding: $0)?.encoded() },
+            samples: [HorizonProposeMessage(partitions.elements[3], version.clock).encoded()]
+        ) { HorizonProposeMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "prepared",
-            samples: [PreparedMessage(nil).encoded(), PreparedMessage(digest).encoded()]
-        ) { PreparedMessage(decoding: $0)?.encoded() },
+            samples: [HorizonAckMessage(nil).encoded(), HorizonAckMessage(digest).encoded()]
+        ) { HorizonAckMessage(decoding: $0)?.encoded() },
     ]
 
     private static let sync = [
         MessageKind(
             name: "compare",
             samples: [
-                CompareMessage(salt: 5, .root(.max)).encoded(),
-                CompareMessage(
+                MerkleCompareMessage(salt: 5, .root(.max)).encoded(),
+                MerkleCompareMessage(
                     salt: .max,
                     .leaves(partitions.elements.map { .init(partition: $0, hash: 9) })
                 ).encoded(),
             ]
-        ) { CompareMessage(decoding: $0)?.encoded() },
+        ) { MerkleCompareMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "compareReply",
             samples: [
-                CompareReplyMessage.equal.encoded(),
-                CompareReplyMessage.branches((0..<32).map { $0 << 40 }).encoded(),
-                CompareReplyMessage.differing(partitions.elements).encoded(),
+                MerkleCompareReplyMessage.equal.encoded(),
+                MerkleCompareReplyMessage.branches((0..<32).map { $0 << 40 }).encoded(),
+                MerkleCompareReplyMessage.differing(partitions.elements).encoded(),
             ]
-        ) { CompareReplyMessage(decoding: $0)?.encoded() },
+        ) { MerkleCompareReplyMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "pull",
             samples: [
                 PullMessage(
                     partition: Partition(number: 1023), cursor: 1 << 60, digest: digest,
-                    mark: mark
+                    horizon: mark
                 ).encoded()
             ]
         ) { PullMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "pullReply",
             samples: [
-                PullReplyMessage(.equal, mark: mark).encoded(),
-                PullReplyMessage(.notOwner, isRecovering: true, mark: .none).encoded(),
-                PullReplyMessage(.page, next: 7, mark: mark).encoded(with: record.encoded()),
+                PullReplyMessage(.equal, horizon: mark).encoded(),
+                PullReplyMessage(.notOwner, isRecovering: true, horizon: .none).encoded(),
+                PullReplyMessage(.page, next: 7, horizon: mark).encoded(with: record.encoded()),
                 PullReplyMessage(
-                    .page, mark: mark,
+                    .page, horizon: mark,
                     evictions: EvictionList(
-                        floor: mark.fence, entries: [(name: 7, clock: mark.stable)])
+                        floor: mark.limit, entries: [(name: 7, clock: mark.stable)])
                 ).encoded(with: record.encoded()),
             ]
         ) { bytes in
@@ -244,7 +244,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let insisting = {
         var message = GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("x"))
-        message.takesGaps = true
+        message.allowsStale = true
         return message
     }()
 
@@ -268,11 +268,11 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 GrepBatchMessage(.overloaded).encoded(),
                 GrepBatchMessage(
-                    number: 3, .goesOn,
-                    refusals: GrepRefusals(
-                        foreign: partitions, behind: PartitionSet([Partition(number: 9)]),
-                        lacking: [record.key, Key([0]), "k"]),
-                    work: SearchWork(numbers: [1, 2, 3, 4, 5, 6, 0, .max]),
+                    number: 3, .inProgress,
+                    skipped: SkippedPartitions(
+                        unavailable: partitions, stale: PartitionSet([Partition(number: 9)]),
+                        missingKeys: [record.key, Key([0]), "k"]),
+                    work: SearchStats(fields: [1, 2, 3, 4, 5, 6, 0, .max]),
                     hits: [
                         DocumentHit(
                             key: record.key, version: version, matchingLines: 1,
@@ -292,7 +292,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             name: "keys",
             samples: [
                 KeysMessage(.count(partitions)).encoded(),
-                KeysMessage(.page(cursor: 1 << 54, limit: 10), takesGaps: true).encoded(),
+                KeysMessage(.page(cursor: 1 << 54, limit: 10), allowsStale: true).encoded(),
             ]
         ) { KeysMessage(decoding: $0)?.encoded() },
         MessageKind(
@@ -318,8 +318,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         ) { SubscribersMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "subscribersReply",
-            samples: [SubscribersReply([[1]: 2, [3, 4]: 5]).encoded()]
-        ) { SubscribersReply(decoding: $0)?.encoded() },
+            samples: [SubscribersReplyMessage([[1]: 2, [3, 4]: 5]).encoded()]
+        ) { SubscribersReplyMessage(decoding: $0)?.encoded() },
         MessageKind(name: "values", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()]) {
             bytes in
             var (reader, again) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
@@ -333,7 +333,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             var (reader, again) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
             while let (id, key) = reader.nextKey() {
                 again.write(id)
-                again.write(medium: Array(key))
+                again.write(uint16Prefixed: Array(key))
             }
             return reader.isAtEnd ? again.bytes : nil
         },

@@ -11,7 +11,7 @@ import Testing
 struct MessageTests {
     @Test("each kind of frame goes to the type that is sent under its number")
     func kinds() {
-        for kind in PeerKind.allCases { #expect(kind.message.kind == kind) }
+        for kind in PeerMessageKind.allCases { #expect(kind.messageType.kind == kind) }
     }
 
     @Test("what is encoded decodes to the same bytes, wherever it lies", arguments: MessageKind.all)

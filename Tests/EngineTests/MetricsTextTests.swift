@@ -11,8 +11,8 @@ struct MetricsTextTests {
         let test = TestNode()
         test.node.metrics.chaos = ChaosCounts()
         test.node.metrics.disk = DiskMetrics(
-            files: 0, bytes: 0, free: 0, largest: 0, written: 0, syncs: 0, syncTime: .zero,
-            refusal: nil)
+            files: 0, bytes: 0, free: 0, largestFile: 0, written: 0, syncs: 0, syncTime: .zero,
+            fullReason: nil)
         let text = MetricsReport.text(test.node)
         let texts = text.split(separator: "\n").filter { $0.hasPrefix("# HELP ") }.map {
             $0.split(separator: " ", maxSplits: 3)

@@ -32,30 +32,30 @@ struct MissedWritesTests {
     @Test("are over when as many owners as needed held the same later")
     func confirmed() {
         var missed = MissedWrites()
-        missed.note(Self.partition, before: Self.instant(5))
-        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(4), needed: 1)
+        missed.markBehind(Self.partition, before: Self.instant(5))
+        missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(4), needed: 1)
         #expect(missed.contains(Self.partition), "that was before")
-        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(5), needed: 2)
-        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(6), needed: 2)
+        missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(5), needed: 2)
+        missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(6), needed: 2)
         #expect(missed.contains(Self.partition), "one is not two")
-        missed.note(Self.partition, before: Self.instant(7))
-        missed.confirm(Self.partition, by: Self.others[1], at: Self.instant(7), needed: 2)
+        missed.markBehind(Self.partition, before: Self.instant(7))
+        missed.recordMatch(Self.partition, by: Self.others[1], at: Self.instant(7), needed: 2)
         #expect(missed.contains(Self.partition), "more was missed since the first one said so")
-        missed.confirm(Self.partition, by: Self.others[0], at: Self.instant(8), needed: 2)
+        missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(8), needed: 2)
         #expect(missed.count == 0)
     }
 
     @Test("are compared for ever more rarely, and soon again when there is news")
     func pace() {
         var missed = MissedWrites()
-        var comparisons = missed.takeComparison(now: Self.instant(1)) ? 100 : 0
-        missed.note(Self.partition, before: Self.instant(1))
+        var comparisons = missed.takeDueComparison(now: Self.instant(1)) ? 100 : 0
+        missed.markBehind(Self.partition, before: Self.instant(1))
         for second in 1...100 as ClosedRange<Int64> {
-            comparisons += missed.takeComparison(now: Self.instant(second)) ? 1 : 0
+            comparisons += missed.takeDueComparison(now: Self.instant(second)) ? 1 : 0
         }
         #expect((6...10).contains(comparisons))
         missed.compareSoon()
-        let isSoon = missed.takeComparison(now: Self.instant(101))
+        let isSoon = missed.takeDueComparison(now: Self.instant(101))
         #expect(isSoon)
     }
 
@@ -81,14 +81,14 @@ struct MissedWritesTests {
             let test = Self.member()
             var now = test.now
             func missed(after time: Duration) -> Int {
-                now = Moment(instant: now.instant + time, wall: now.wall + time)
-                if isRuntime { _ = test.node.moment(now) }
+                now = EventTime(instant: now.instant + time, wall: now.wall + time)
+                if isRuntime { _ = test.node.advanceClock(now) }
                 test.node.handle(.wake, at: now)
                 return test.node.replica.partitions.behindCount
             }
             #expect(missed(after: .milliseconds(400)) == 0)
             #expect(missed(after: .milliseconds(600)) == Partition.count)
-            let complaint = test.node.condition.complaint
+            let complaint = test.node.health.problem
             #expect(complaint != nil, "and `grepvine status` tells")
         }
     }

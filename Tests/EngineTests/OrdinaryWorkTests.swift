@@ -15,14 +15,14 @@ struct OrdinaryWorkTests {
     func together() {
         let (written, writes) = trio.call(Self.keys.map { ["SET", $0, "value of \($0)"] })
         #expect(written == String(repeating: "+OK\r\n", count: 30))
-        #expect(writes[.writes] == 2 && writes[.written] == 2 && writes[.write] == nil)
+        #expect(writes[.writeBatch] == 2 && writes[.writeBatchReply] == 2 && writes[.write] == nil)
         for index in 0..<3 {
             #expect(Self.keys.allSatisfy { trio.value(of: $0, at: index) == "value of \($0)" })
         }
         let (read, reads) = trio.call((Self.keys + ["none"]).map { ["GET", $0] })
         let values = Self.keys.map { "$\($0.count + 9)\r\nvalue of \($0)\r\n" }
         #expect(read == values.joined() + "$-1\r\n")
-        #expect(reads[.reads] == 1 && reads[.versions] == 1 && reads[.read] == nil)
+        #expect(reads[.versionBatch] == 1 && reads[.versionBatchReply] == 1 && reads[.read] == nil)
         #expect(trio.nodes[0].node.pendingWork == PendingWork())
     }
 
@@ -30,7 +30,7 @@ struct OrdinaryWorkTests {
     func foreign() {
         let trio = Trio(owners: 2)
         let (reply, frames) = trio.call(Self.keys.map { ["SET", $0, "v"] })
-        #expect(reply == String(repeating: "+OK\r\n", count: 30) && frames[.writes] == 2)
+        #expect(reply == String(repeating: "+OK\r\n", count: 30) && frames[.writeBatch] == 2)
         #expect(trio.value(of: "key1", at: 0) == nil && trio.value(of: "key1", at: 2) == "v")
         #expect(trio.nodes[0].node.pendingWork == PendingWork())
     }
@@ -44,8 +44,9 @@ struct OrdinaryWorkTests {
             $0 == "key3" ? "$-1\r\n" : "$\($0.count + 9)\r\nvalue of \($0)\r\n"
         }
         #expect(reply == values.joined() + "$-1\r\n")
-        #expect(frames[.gets] == 1 && frames[.reads] == 1 && frames[.read] == nil)
-        #expect(frames[.values, default: 0] > 0 && frames[.versions, default: 0] > 0)
+        #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1 && frames[.read] == nil)
+        #expect(
+            frames[.readBatchReply, default: 0] > 0 && frames[.versionBatchReply, default: 0] > 0)
         #expect(trio.nodes[0].node.pendingWork == PendingWork())
     }
 
@@ -66,7 +67,7 @@ struct OrdinaryWorkTests {
         }
         let (reply, frames) = trio.call([["GET", "k"], ["GET", "l"]])
         #expect(reply == "$5\r\nnewer\r\n$4\r\nsame\r\n")
-        #expect(frames[.gets] == 1 && frames[.read, default: 0] > 0)
+        #expect(frames[.readBatch] == 1 && frames[.read, default: 0] > 0)
         #expect(trio.value(of: "k", at: 3 - ahead) == "newer", "and the read repairs it")
     }
 
@@ -87,7 +88,7 @@ struct OrdinaryWorkTests {
         _ = trio.call([["SET", "k", "v"]])
         let (reply, frames) = trio.call(Array(repeating: ["GET", "k"], count: 50))
         #expect(reply == String(repeating: "$1\r\nv\r\n", count: 50))
-        #expect(frames[.reads] == 1 && frames[.read] == 1)
+        #expect(frames[.versionBatch] == 1 && frames[.read] == 1)
     }
 
     @Test("commands about one key keep their order (W2)")
@@ -97,7 +98,7 @@ struct OrdinaryWorkTests {
             ["GET", "other"],
         ])
         #expect(reply == "+OK\r\n$1\r\n1\r\n+OK\r\n+OK\r\n$1\r\n3\r\n$-1\r\n")
-        #expect(frames[.writes] == 6, "each write begins when the one before is answered")
+        #expect(frames[.writeBatch] == 6, "each write begins when the one before is answered")
     }
 
     @Test("an owner that was left out takes no answer away, and gets what it missed (W1, H1)")
@@ -181,7 +182,7 @@ struct OrdinaryWorkTests {
     func lifetime(command: String) {
         _ = trio.face.send(TestFace.command(command.split(separator: " ").map(String.init)))
         _ = trio.exchange()
-        let plain = trio.nodes[0].node.context.replies.plain.replies.count
+        let plain = trio.nodes[0].node.context.replies.fastPath.replies.count
         #expect(plain == 1 && trio.face.proceed() == "+OK\r\n")
         #expect(trio.call([["PTTL", "k"], ["GET", "k"]]).reply == ":90000\r\n$1\r\nv\r\n")
     }

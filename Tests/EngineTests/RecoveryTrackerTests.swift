@@ -20,16 +20,16 @@ struct RecoveryTrackerTests {
         var (tracker, topology) = Self.tracker(members: 6, replicas: replicas)
         let partition = try #require(topology.partitions(ownedBy: node(0)).first)
         var others = topology.owners(of: partition).filter { $0 != node(0) }
-        tracker.reconciled(partition, with: node(0), isWhole: true)
+        tracker.recordReconciled(partition, with: node(0), isPeerInSync: true)
         for peer in (0..<6).map(node) where !topology.isOwner(peer, of: partition) {
-            tracker.reconciled(partition, with: peer, isWhole: true)
+            tracker.recordReconciled(partition, with: peer, isPeerInSync: true)
         }
         var steps = 0
         while !tracker.isInSync(partition) {
             let peer = try #require(others.last)
             others.removeLast()
-            tracker.reconciled(partition, with: peer, isWhole: true)
-            tracker.reconciled(partition, with: peer, isWhole: true)
+            tracker.recordReconciled(partition, with: peer, isPeerInSync: true)
+            tracker.recordReconciled(partition, with: peer, isPeerInSync: true)
             steps += 1
         }
         #expect(steps == needed)
@@ -46,7 +46,8 @@ struct RecoveryTrackerTests {
             guard !next.isEmpty else { break }
             #expect(next.count <= 7)
             for exchange in next {
-                tracker.reconciled(exchange.partition, with: exchange.peer, isWhole: true)
+                tracker.recordReconciled(
+                    exchange.partition, with: exchange.peer, isPeerInSync: true)
             }
             exchanges += next.count
         }
@@ -69,16 +70,16 @@ struct RecoveryTrackerTests {
         var (tracker, topology) = Self.tracker(members: 5, replicas: 5)
         let partition = Partition(number: 0)
         let others = topology.owners(of: partition).filter { $0 != node(0) }
-        tracker.reconciled(partition, with: others[0], isWhole: false)
-        tracker.reconciled(partition, with: others[1], isWhole: true)
-        tracker.reconciled(partition, with: others[2], isWhole: true)
+        tracker.recordReconciled(partition, with: others[0], isPeerInSync: false)
+        tracker.recordReconciled(partition, with: others[1], isPeerInSync: true)
+        tracker.recordReconciled(partition, with: others[2], isPeerInSync: true)
         #expect(!tracker.isInSync(partition), "three owners, but one may lack what is missing")
         let next = tracker.pending(limit: 1) { _ in true }
         #expect(next.map(\.partition) == [partition] && next.map(\.peer) == [others[3]])
         var sound = tracker
-        sound.reconciled(partition, with: others[0], isWhole: true)
+        sound.recordReconciled(partition, with: others[0], isPeerInSync: true)
         #expect(sound.isInSync(partition), "it has recovered since")
-        tracker.reconciled(partition, with: others[3], isWhole: false)
+        tracker.recordReconciled(partition, with: others[3], isPeerInSync: false)
         #expect(tracker.isInSync(partition), "nobody knows more")
     }
 
@@ -92,7 +93,7 @@ struct RecoveryTrackerTests {
     func adoption() throws {
         var (tracker, old) = Self.tracker(members: 3, replicas: 3)
         for partition in Partition.all {
-            tracker.reconciled(partition, with: node(2), isWhole: true)
+            tracker.recordReconciled(partition, with: node(2), isPeerInSync: true)
         }
         let half = Partition(number: 0)
         let new = old.changing(members: (0..<5).map { member($0) })
@@ -101,7 +102,7 @@ struct RecoveryTrackerTests {
         for partition in new.partitions(ownedBy: node(0)) {
             for peer in new.owners(of: partition) where peer != node(0) && peer != node(2) {
                 #expect(!tracker.isInSync(partition))
-                tracker.reconciled(partition, with: peer, isWhole: true)
+                tracker.recordReconciled(partition, with: peer, isPeerInSync: true)
                 if new.isOwner(node(2), of: partition) { break }
             }
             #expect(tracker.isInSync(partition))
@@ -123,6 +124,6 @@ private func member(_ number: Int) -> Member {
 }
 
 private func formed(_ members: [Member], replicas: Int = 3) -> Topology {
-    Topology.forming(
+    Topology.initial(
         cluster: "test", clusterID: NodeID(high: 1, low: 1), members: members, replicas: replicas)
 }

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Repair beside clients")
 struct RepairPacingTests {
-    private let trio = Trio { $0.repair.settling = .milliseconds(10) }
+    private let trio = Trio { $0.repair.gracePeriod = .milliseconds(10) }
     private let count = 10_000
 
     /// Only the first node has any keys, and only it begins to compare.
@@ -19,7 +19,7 @@ struct RepairPacingTests {
                 _ = node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
             }
         }
-        for test in trio.nodes.dropFirst() { test.node.repair.pairs = [:] }
+        for test in trio.nodes.dropFirst() { test.node.antiEntropy.peerStates = [:] }
         trio.advance(.milliseconds(20))
     }
 
@@ -42,7 +42,7 @@ struct RepairPacingTests {
         }
         #expect(keys(at: 1) == count)
         #expect(keys(at: 2) > count / 2, "peers take turns")
-        #expect((largest <= Repair.besideClients.entries) == hasClients, "\(largest)")
+        #expect((largest <= AntiEntropy.limitsUnderLoad.entries) == hasClients, "\(largest)")
     }
 
     @Test("goes on with one peer when another, which held all exchanges, is gone (A2)")

@@ -18,11 +18,11 @@ struct ReplacedPieceTests {
         _ = trio.exchange()
         // Another owner takes it for lost, and leads.
         let other = trio.nodes[0]
-        let change = WaitingOperation(
-            operation: Operation(["hset", "f7", "new"].map { Array($0.utf8) }), asker: .none,
+        let change = QueuedCommand(
+            command: AtomicCommand(["hset", "f7", "new"].map { Array($0.utf8) }), requester: .none,
             deadline: other.now.instant + .seconds(5))
-        other.change { $0.operations.lead(change, on: Key("h"), &$0.context, &$0.replica) }
-        other.node.endGathering()
+        other.change { $0.atomicCommands.propose(change, on: Key("h"), &$0.context, &$0.replica) }
+        other.node.endBatch()
         _ = trio.exchange()
         #expect(reader.proceed() == "")
         trio.delayed = nil

@@ -85,7 +85,7 @@ struct RetryTests {
 
     @Test("a lifetime counts from the present when all stamps are ahead of it")
     func stampsAhead() {
-        test.node.context.clock.follow(HybridClock(TestNode.start + .seconds(3600)))
+        test.node.context.clock.advance(HybridClock(TestNode.start + .seconds(3600)))
         _ = set([1], .after(.seconds(60)), retrying: nil)
         guard case .entry(let entry?)? = ask(.get("k", .quorum)) else {
             Issue.record("\(test.effects)")

@@ -48,17 +48,17 @@ struct SealingFuzzTests {
             node.forgetLog()
         }
         let gossip = node.test.node.gossip
-        #expect(longest <= GossipConfiguration.lan.packetLimit)
+        #expect(longest <= GossipConfiguration.lan.maxPacketSize)
         // A changed byte may hit the key's name.
         #expect(node.count(of: .unknownKey) >= dropped)
-        let refused = SealRefusal.allCases.reduce(0) { $0 + Int(node.count(of: $1)) }
-        let notices = Int(node.test.node.gossipGuard.notices)
+        let refused = DatagramRejection.allCases.reduce(0) { $0 + Int(node.count(of: $1)) }
+        let notices = Int(node.test.node.gossipFilter.notices)
         let unheard = gossip.statistics.undecodable + gossip.statistics.wrongCluster
         #expect(node.received + unheard + refused + notices == Self.rounds)
         #expect(node.count(of: .replayed) > 0)
         #expect(node.count(of: .forged) > 0)
-        #expect(node.test.node.gossipGuard.senders <= GossipConfiguration.lan.maximumMembers)
-        #expect(gossip.members.count <= GossipConfiguration.lan.maximumMembers)
+        #expect(node.test.node.gossipFilter.senders <= GossipConfiguration.lan.maxMembers)
+        #expect(gossip.members.count <= GossipConfiguration.lan.maxMembers)
         #expect(gossip.member(gossip.id)?.liveness == .alive)
     }
 
@@ -72,10 +72,11 @@ struct SealingFuzzTests {
         case .replayed: return last
         case .insane:
             let body = mutated(sample(friend, &dice), &dice, always: false)
-            return friend.vault.seal(GossipEnvelope(cluster: "grepvine", isSealed: true).seal(body))
+            return friend.vault.encrypt(
+                GossipEnvelope(cluster: "grepvine", isEncrypted: true).wrap(body))
         case .clear:
             let body = mutated(sample(friend, &dice), &dice, always: false)
-            return GossipEnvelope(cluster: "grepvine").seal(body)
+            return GossipEnvelope(cluster: "grepvine").wrap(body)
         case .noise:
             let count = Int.random(in: 0...120, using: &dice)
             let head: [UInt8] = [0x47, 0x56, 0x47, 0x50, UInt8.random(in: 0...4, using: &dice)]
@@ -90,7 +91,7 @@ struct SealingFuzzTests {
             .ack(nonce: .max, digest: 0, healthy: false),
             .pingRequest(nonce: 3, target: NodeID(high: 9, low: 9)),
             .relayedAck(nonce: 4, healthy: true), .gossip, .pull(nonce: 5, after: nil),
-            .table(nonce: 8, next: NodeID(high: 5, low: 5)), .refuse,
+            .table(nonce: 8, next: NodeID(high: 5, low: 5)), .reject,
         ]
         return friend.body(messages[Int.random(in: messages.indices, using: &dice)], padding: 40)
     }

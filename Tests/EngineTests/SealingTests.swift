@@ -19,14 +19,14 @@ struct SealingTests {
     {
         let node = SealedNode(mode, seeds: [SealedNode.address])
         let first = try #require(node.takeSent().first)
-        #expect((GossipEnvelope.format(of: first[...]) == .sealed) == seals)
-        #expect(first.count == GossipConfiguration.lan.packetLimit)
+        #expect((GossipEnvelope.format(of: first[...]) == .encrypted) == seals)
+        #expect(first.count == GossipConfiguration.lan.maxPacketSize)
         node.receive(Stranger().ping)
         #expect((node.received == 1) == takesSealed)
         let before = node.received
         node.receive(Stranger().inClear(Stranger.question))
         #expect((node.received > before) == takesClear)
-        #expect(node.count(of: .inClear) == (takesClear ? 0 : 1))
+        #expect(node.count(of: .unencrypted) == (takesClear ? 0 : 1))
     }
 
     @Test("a node without keys refuses what is sealed, says so, and tells the sender")
@@ -34,12 +34,12 @@ struct SealingTests {
         let test = TestNode()
         test.node.effects = []
         test.node.handle(.datagram(Stranger().ping, from: SealedNode.address), at: test.now)
-        #expect(test.node.gossipGuard.count(of: .noKeys) == 1)
-        let notices = test.effects.compactMap { effect -> GossipNotice? in
+        #expect(test.node.gossipFilter.count(of: .noKeys) == 1)
+        let notices = test.effects.compactMap { effect -> RejectionNotice? in
             guard case .datagram(let bytes, _) = effect else { return nil }
-            return GossipNotice(bytes[...])
+            return RejectionNotice(bytes[...])
         }
-        #expect(notices.map(\.reason) == [.hasNoKeys])
+        #expect(notices.map(\.reason) == [.noKeys])
     }
 
     @Test("the seal of another key is counted, logged and answered with a notice, not with gossip")
@@ -49,12 +49,12 @@ struct SealingTests {
         #expect(node.count(of: .unknownKey) == 1)
         #expect(node.received == 0)
         let answers = node.takeSent()
-        #expect(answers.compactMap { GossipNotice($0[...])?.reason } == [.unknownKey])
+        #expect(answers.compactMap { RejectionNotice($0[...])?.reason } == [.unknownKey])
         #expect(node.logged.contains { $0.name == "gossip-turned-away" })
         // The other side hears why.
         let other = SealedNode(keys: [2], primary: 2)
         other.receive(answers[0])
-        #expect(other.test.node.gossipGuard.notices == 1)
+        #expect(other.test.node.gossipFilter.notices == 1)
         #expect(other.logged.contains { $0.name == "gossip-not-heard" })
         #expect(other.takeSent() == [])
     }
@@ -66,7 +66,7 @@ struct SealingTests {
         #expect(node.count(of: .otherCluster) == 1)
         // The right name written over the wrong one does not open.
         var renamed = Stranger(cluster: "grapevin").ping
-        let start = try #require(SealedLayout(renamed)).keyStart - 8
+        let start = try #require(EncryptedDatagramLayout(renamed)).keyStart - 8
         renamed.replaceSubrange(start..<start + 8, with: Array("grepvine".utf8))
         node.receive(renamed)
         #expect(node.count(of: .forged) == 1)
@@ -108,7 +108,7 @@ struct SealingTests {
         node.receive(stranger.ping)
         stranger.bootEpoch = 40
         node.receive(stranger.ping)
-        #expect(node.count(of: .earlierLife) == 1)
+        #expect(node.count(of: .previousBoot) == 1)
         #expect(node.opened == 1)
         _ = node.takeSent()
         node.receive(stranger.sealed(.pull(nonce: 3, after: nil), padding: 900))
@@ -125,7 +125,7 @@ struct SealingTests {
         node.receive(stranger.ping)
         stranger.bootEpoch = epoch
         node.receive(stranger.ping)
-        #expect(node.count(of: .earlierLife) == 0)
+        #expect(node.count(of: .previousBoot) == 0)
         #expect(node.opened == 2)
     }
 
@@ -175,7 +175,7 @@ struct SealingTests {
     func nonces() {
         let node = SealedNode(seeds: [SealedNode.address])
         node.advance(.seconds(120))
-        let nonces = node.takeSent().compactMap { SealedLayout($0)?.nonce }
+        let nonces = node.takeSent().compactMap { EncryptedDatagramLayout($0)?.nonce }
         #expect(nonces.count > 20)
         #expect(Set(nonces).count == nonces.count)
         #expect(nonces == nonces.sorted())

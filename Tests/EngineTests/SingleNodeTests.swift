@@ -23,7 +23,7 @@ struct SingleNodeTests {
     func waits() throws {
         let test = TestNode {
             $0.seeds = [Address(host: "127.0.0.1", port: 1)]
-            $0.expected = 3
+            $0.expectedNodes = 3
         }
         let face = TestFace(test)
         test.advance(.seconds(60))
@@ -58,26 +58,27 @@ struct SingleNodeTests {
         let test = TestNode { $0.cluster = "apples" }
         let other = NodeID(high: 9, low: 9)
         let refused = [
-            Hello(role: .node, cluster: "pears", node: other, name: "stray"),
-            Hello(role: .node, cluster: "", node: other, name: "stray"),
-            Hello(role: .client, cluster: "pears", name: "tool"),
-            Hello(role: .node, cluster: "apples", clusterID: other, node: other, name: "stray"),
+            HandshakeHello(role: .node, cluster: "pears", node: other, name: "stray"),
+            HandshakeHello(role: .node, cluster: "", node: other, name: "stray"),
+            HandshakeHello(role: .client, cluster: "pears", name: "tool"),
+            HandshakeHello(
+                role: .node, cluster: "apples", clusterID: other, node: other, name: "stray"),
         ]
         for hello in refused {
-            guard case .failure(let error) = test.node.greet(hello, from: "x") else {
+            guard case .failure(let error) = test.node.handleHello(hello, from: "x") else {
                 Issue.record("\(hello) was let in")
                 continue
             }
-            #expect(error.refused.failure.message.contains("apples"))
-            #expect(error.refused.failure.message.contains(hello.cluster))
+            #expect(error.rejection.failure.message.contains("apples"))
+            #expect(error.rejection.failure.message.contains(hello.cluster))
         }
-        #expect(test.metrics.handshakesRefused == 4)
+        #expect(test.metrics.handshakesRejected == 4)
         let welcome = [
-            Hello(role: .client, cluster: "", name: "tool"),
-            Hello(role: .node, cluster: "apples", node: other, name: "n2"),
+            HandshakeHello(role: .client, cluster: "", name: "tool"),
+            HandshakeHello(role: .node, cluster: "apples", node: other, name: "n2"),
         ]
         for hello in welcome {
-            guard case .success = test.node.greet(hello, from: "x") else {
+            guard case .success = test.node.handleHello(hello, from: "x") else {
                 Issue.record("\(hello) was refused")
                 continue
             }
@@ -138,12 +139,12 @@ struct SingleNodeTests {
 
     @Test("too large and too long are refused with the limit, and nothing is written")
     func limits() throws {
-        let face = TestFace(TestNode { $0.limits.value = 100 })
+        let face = TestFace(TestNode { $0.limits.maxValueSize = 100 })
         let value = String(repeating: "v", count: 101)
         let reply = try face.value("SET k \(value)").text
         #expect(reply?.contains("101 bytes, the limit is 100 (max-value-size); nothing") == true)
         #expect(try face.value("SET k \(value.dropLast())") == .simple("OK"))
-        let key = String(repeating: "k", count: Key.longest)
+        let key = String(repeating: "k", count: Key.maxLength)
         #expect(try face.value("SET \(key) v") == .simple("OK"))
         #expect(try face.value("GET \(key)").text == "v")
         #expect(try face.value("SET \(key)k v").text?.contains("must have 1 to 65535") == true)
@@ -184,7 +185,7 @@ struct SingleNodeTests {
         let members = test.members
         #expect(members.map(\.name) == ["n1"])
         #expect(members.map(\.zone) == ["attic"])
-        #expect(members.map(\.partitions) == [1024])
+        #expect(members.map(\.ownedPartitions) == [1024])
         let info = try #require(try face.value("INFO").text)
         #expect(info.contains("cluster_name:orchard\r\n"))
         #expect(info.contains("db0:keys=1,"))

@@ -13,18 +13,18 @@ struct WaitingTests {
     func seeds() {
         let test = TestNode {
             $0.seeds = [Self.seed]
-            $0.expected = 3
+            $0.expectedNodes = 3
         }
         func asked() -> Int {
-            test.effects.count { if case .inquire([Self.seed]) = $0 { true } else { false } }
+            test.effects.count { if case .diagnoseSeeds([Self.seed]) = $0 { true } else { false } }
         }
         test.advance(.seconds(9))
         #expect(asked() == 0)
         test.advance(.seconds(62))
         #expect(asked() == 3)
         test.node.effects = []
-        let finding = SeedFinding(seed: Self.seed, text: "connection refused")
-        test.node.handle(.inquired([finding]), at: test.now)
+        let finding = SeedDiagnosis(seed: Self.seed, text: "connection refused")
+        test.node.handle(.seedsDiagnosed([finding]), at: test.now)
         let event = Self.logged(test).first
         #expect(event?.level == .warning)
         #expect(event?.name == "no-seed-answers")
@@ -55,11 +55,11 @@ struct WaitingTests {
     func nothingKept(areOthersRecovering: Bool) throws {
         let test = try Self.member(of: 3, bootEpoch: 6)
         for number in 2...3 { test.node.handle(.linkUp(Self.id(number)), at: test.now) }
-        for _ in 0..<200 where test.node.replica.unsynced > 0 {
+        for _ in 0..<200 where test.node.replica.recoveringCount > 0 {
             for _ in 0..<40 { Self.answerPulls(of: test, isRecovering: areOthersRecovering) }
             test.advance(.milliseconds(100))
         }
-        #expect(test.node.replica.unsynced == 0)
+        #expect(test.node.replica.recoveringCount == 0)
         let event = Self.logged(test).first { $0.name == "recovery-finished" }
         #expect(event?.level == (areOthersRecovering ? .warning : .info))
         #expect(event?.fields.first == .init(name: "documents", value: 0))
@@ -71,7 +71,7 @@ struct WaitingTests {
         let test = try Self.member(of: 3, bootEpoch: 7)
         test.node.effects = []
         for _ in 0..<130 {
-            test.node.context.warn(of: Trouble(peer: Self.id(2), name: "peer-slow"))
+            test.node.context.warn(of: PeerWarning(peer: Self.id(2), name: "peer-slow"))
             test.advance(.seconds(1))
         }
         let lines = Self.logged(test).filter { $0.name == "peer-slow" }
@@ -93,7 +93,7 @@ struct WaitingTests {
                 id: id(number), name: "n\(number)",
                 address: Address(host: "10.0.0.\(number)", port: 7946), bootEpoch: bootEpoch)
         }
-        let topology = Topology.forming(
+        let topology = Topology.initial(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3)
         test.learnTime()
         test.node.adopt(topology)
@@ -108,7 +108,7 @@ struct WaitingTests {
             peer.outbox.drain { bytes in
                 var rest = bytes
                 while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
-                    if header.kind == PeerKind.pull.rawValue {
+                    if header.kind == PeerMessageKind.pull.rawValue {
                         pulls.append((peer.id, header.requestID))
                     }
                     rest = UnsafeRawBufferPointer(rebasing: rest[length...])
@@ -116,8 +116,8 @@ struct WaitingTests {
             }
         }
         for (peer, request) in pulls {
-            let header = FrameHeader(kind: PeerKind.pullReply.rawValue, requestID: request)
-            PullReplyMessage(.equal, isRecovering: isRecovering, mark: .none).encoded()
+            let header = FrameHeader(kind: PeerMessageKind.pullReply.rawValue, requestID: request)
+            PullReplyMessage(.equal, isRecovering: isRecovering, horizon: .none).encoded()
                 .withUnsafeBytes {
                     test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
                 }

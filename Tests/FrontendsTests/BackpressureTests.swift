@@ -26,7 +26,7 @@ struct BackpressureTests {
     init() {
         test = TestNode {
             $0.replicas = 2
-            $0.limits.outboxBytes = 2 << 20
+            $0.limits.maxPeerOutputBytes = 2 << 20
         }
         face = TestFace(test)
         for key in Self.keys { _ = face.call("SET", key, value) }
@@ -43,14 +43,14 @@ struct BackpressureTests {
     }
 
     /// What the other owner was asked since the last call.
-    private func questions(_ kind: PeerKind) -> [UInt64] {
+    private func questions(_ kind: PeerMessageKind) -> [UInt64] {
         var found: [UInt64] = []
         for peer in test.node.peers.all {
             peer.outbox.drain { bytes in
                 var rest = bytes
                 while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
                     if header.kind == kind.rawValue { found.append(header.requestID) }
-                    if header.kind == PeerKind.read.rawValue,
+                    if header.kind == PeerMessageKind.read.rawValue,
                         let (_, key) = ReadMessage.decode(body)
                     {
                         asked.keys[header.requestID] = Key(Array(key))
@@ -62,7 +62,7 @@ struct BackpressureTests {
         return found
     }
 
-    private func answer(_ kind: PeerKind, _ number: UInt64, _ body: [UInt8]) {
+    private func answer(_ kind: PeerMessageKind, _ number: UInt64, _ body: [UInt8]) {
         let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: 2)
         body.withUnsafeBytes {
             test.node.handle(.frame(header, body: $0, from: Self.other), at: test.now)
@@ -76,7 +76,7 @@ struct BackpressureTests {
             let hash = test.node.store.hash(of: bytes, partition: Partition(of: key))
             return test.node.store.find(bytes, hash)?.record
         }
-        let answer = ReadAnswer(try #require(record), at: TestNode.start, withValue: false)
+        let answer = ReplicaReadReply(try #require(record), at: TestNode.start, withValue: false)
         self.answer(.readReply, number, ReadReplyMessage(answer).encoded())
     }
 
@@ -85,7 +85,7 @@ struct BackpressureTests {
     }
 
     /// Confirms every read until nothing more is asked for; gives back all that was replied.
-    private func settle(_ first: String) throws -> (reply: String, mostAtOnce: Int) {
+    private func settle(_ first: String) throws -> (reply: String, maxLoadSize: Int) {
         var reply = first
         var most = 0
         while case let numbers = questions(.read), !numbers.isEmpty {
@@ -130,10 +130,10 @@ struct BackpressureTests {
         #expect(face.send(TestFace.command(words)) == "")
         for number in questions(.read) { try confirm(number) }
         #expect(face.proceed().hasPrefix("*150\r\n"))
-        #expect(face.proceed() == "" && !face.session.isOver)
+        #expect(face.proceed() == "" && !face.session.isClosing)
         for number in questions(.read) { refuse(number) }
         #expect(face.proceed() == "")
-        #expect(face.session.isOver && face.session.isIdle)
+        #expect(face.session.isClosing && face.session.isIdle)
     }
 
     @Test("who finds no room waits for it instead of being refused (W6)")
@@ -144,12 +144,12 @@ struct BackpressureTests {
         let writes = questions(.write)
         #expect(writes.count == 1)
         #expect(small.call("SET", "b", "v") == "")
-        #expect(small.session.isStarved && questions(.write).isEmpty)
+        #expect(small.session.isThrottled && questions(.write).isEmpty)
         answer(.writeReply, writes[0], WriteReplyMessage(.accepted).encoded())
         #expect(face.proceed() == "+OK\r\n")
         #expect(small.proceed() == "")
         let others = questions(.write)
-        #expect(!small.session.isStarved && others.count == 1)
+        #expect(!small.session.isThrottled && others.count == 1)
         answer(.writeReply, others[0], WriteReplyMessage(.accepted).encoded())
         #expect(small.proceed() == "+OK\r\n")
     }

@@ -46,10 +46,11 @@ final class AskedCluster {
 
     /// A member begins to gossip from an address, and is linked.
     func start(_ index: Int, at host: String, respPort: UInt16, bootEpoch: UInt64 = 7) {
-        var metadata = Metadata()
+        var metadata = MemberMetadata()
         metadata.respPort = respPort
         var other = Membership(
-            identity: Identity(id: Self.ids[index], bootEpoch: bootEpoch), name: "n\(index + 1)",
+            identity: MemberIdentity(id: Self.ids[index], bootEpoch: bootEpoch),
+            name: "n\(index + 1)",
             address: Address(host: host, port: 7946), cluster: "grepvine", metadata: metadata,
             configuration: .local, seeds: [Address(host: "10.0.0.1", port: 7946)],
             seed: UInt64(index))
@@ -201,7 +202,7 @@ struct ScanCursorTests {
             #expect(ScanCursor(cursor.number) == cursor)
             #expect(cursor.hash <= hash && hash - cursor.hash < 1 << 23)
             #expect(cursor.partition == KeyHash(bits: hash).partition)
-            #expect(cursor.order != ScanCursor.order(of: owner, since: 8))
+            #expect(cursor.orderID != ScanCursor.orderID(of: owner, since: 8))
         }
         #expect(ScanCursor(1 << 53) == nil && ScanCursor(.max) == nil)
     }

@@ -25,7 +25,7 @@ struct CommandFuzzTests {
         let known = RESPCommandSpec.table.filter { !["quit", "reset", "select"].contains($0.name) }
         var answered = 0
         for round in 0..<4_000 {
-            if !face.session.isIdle || face.session.isOver || round % 100 == 0 {
+            if !face.session.isIdle || face.session.isClosing || round % 100 == 0 {
                 face = TestFace(test, id: UInt64(10 + round))
                 _ = face.call("SELECT", round % 200 == 0 ? "0" : "3")
             }

@@ -13,7 +13,9 @@ struct DirectClientTests {
         let test = TestNode()
         var session = RPCSession(id: 9, address: "test")
 
-        init() { _ = send(.hello, Hello(role: .client, cluster: "", name: "test").encoded()) }
+        init() {
+            _ = send(.hello, HandshakeHello(role: .client, cluster: "", name: "test").encoded())
+        }
 
         /// What the node answers, in the portions after which it waits for the client to read.
         func send(_ kind: FrameKind, _ body: [UInt8]) -> [[UInt8]] {
@@ -47,14 +49,14 @@ struct DirectClientTests {
         arguments: [60_000, 200_000])
     func pauses(_ size: Int) {
         let caller = Caller()
-        _ = caller.send(.writes, Self.batch(Self.record(bytes: size), count: 1))
-        let portions = caller.send(.gets, Self.batch(Self.key, count: 64))
+        _ = caller.send(.writeBatch, Self.batch(Self.record(bytes: size), count: 1))
+        let portions = caller.send(.readBatch, Self.batch(Self.key, count: 64))
         #expect(portions.map(\.count).max() ?? 0 < 1_300_000)
         var ids: [UInt64] = []
         for portion in portions {
             portion.withUnsafeBytes { bytes in
                 var rest = bytes
-                let decoder = FrameDecoder(limit: ClientBatch.longestReply)
+                let decoder = FrameDecoder(limit: ClientBatch.maxReplySize)
                 while case .frame(let header, let body, let length) = decoder.decode(rest) {
                     var reader = BatchReader(body)
                     if header.kind == FrameKind.readReply.rawValue {
@@ -72,13 +74,13 @@ struct DirectClientTests {
 
     @Test(
         "too many items, or one that is cut short, end the connection before anything is done",
-        arguments: [FrameKind.writes, .reads, .gets])
+        arguments: [FrameKind.writeBatch, .versionBatch, .readBatch])
     func refused(_ kind: FrameKind) {
-        let item = kind == .writes ? Self.record(bytes: 3) : Self.key
+        let item = kind == .writeBatch ? Self.record(bytes: 3) : Self.key
         for body in [Self.batch(item, count: 65), Self.batch(item, count: 2).dropLast()] {
             let caller = Caller()
             #expect(caller.send(kind, body) == [[]])
-            #expect(caller.session.state == .over && caller.test.metrics.requests == 0)
+            #expect(caller.session.state == .closing && caller.test.metrics.requests == 0)
         }
     }
 }

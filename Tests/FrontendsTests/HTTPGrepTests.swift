@@ -145,7 +145,7 @@ struct HTTPGrepTests {
         let http = TestHTTP(Self.large())
         http.feed(Self.search + Array("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
         #expect(http.isStreaming)
-        #expect(http.waiting < RedisConnection.pauseOutput + (128 << 10))
+        #expect(http.waiting < RedisConnection.outputHighWaterMark + (128 << 10))
         let text = http.takeAll(300_000)
         let end = try #require(text.firstRange(of: "0\r\n\r\nHTTP/1.1 200 OK"))
         let answer = HTTPAnswer(String(text[..<end.lowerBound]) + "0\r\n\r\n")
@@ -181,7 +181,7 @@ struct HTTPGrepTests {
 
     @Test("more greps than a node takes are refused with 503 and nothing else")
     func overloaded() {
-        let test = Self.large { $0.limits.grepStreams = 1 }
+        let test = Self.large { $0.limits.maxConcurrentGreps = 1 }
         let first = TestHTTP(test)
         first.feed(Self.search)
         let face = TestFace(test)

@@ -19,7 +19,7 @@ struct HTTPSessionTests {
         let waiting = TestHTTP(
             TestNode {
                 $0.seeds = [Address(host: "127.0.0.1", port: 1)]
-                $0.expected = 3
+                $0.expectedNodes = 3
             })
         #expect(waiting.get("/livez").status == 200)
         let answer = waiting.get("/readyz")

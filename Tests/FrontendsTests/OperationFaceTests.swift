@@ -29,7 +29,7 @@ struct OperationFaceTests {
         #expect(face.call("TTL", "hits") == ":10\r\n")
         #expect(face.call("GETDEL", "hits") == "$1\r\ny\r\n")
         #expect(face.call("GETRANGE", "hits", "0", "-1") == "$0\r\n\r\n")
-        #expect(face.test.node.pendingWork.operations == 0)
+        #expect(face.test.node.pendingWork.atomicCommands == 0)
     }
 
     @Test("a pipeline of them takes effect in its order")

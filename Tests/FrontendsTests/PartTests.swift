@@ -45,24 +45,24 @@ struct DeadlineTests {
         var generator = SeededGenerator(seed: 2)
         let start = Instant(nanoseconds: 123_456_789)
         var now = start
-        var deadlines = Deadlines<Int>(startingAt: now)
+        var deadlines = TimerWheel<Int>(startingAt: now)
         var due: [Int: Instant] = [:]
         for number in 0..<4000 {
             let wait = Duration.milliseconds(Int(generator.next() % 30_000))
             due[number] = now + wait
-            deadlines.add(number, due: now + wait)
+            deadlines.add(number, deadline: now + wait)
             now = now + .milliseconds(Int(generator.next() % 20))
-            for item in deadlines.take(until: now) {
+            for item in deadlines.popExpired(until: now) {
                 let when = due.removeValue(forKey: item)
                 #expect(when != nil && when! <= now)
             }
             #expect(due.values.allSatisfy { now < $0 + .milliseconds(20) })
         }
         // From here on only `next` says when to look.
-        while let next = deadlines.next {
+        while let next = deadlines.nextDeadline {
             #expect(next >= now - .milliseconds(10))
             now = max(now, next)
-            let items = deadlines.take(until: now)
+            let items = deadlines.popExpired(until: now)
             #expect(!items.isEmpty)
             for item in items { due[item] = nil }
         }
@@ -71,20 +71,20 @@ struct DeadlineTests {
 
     @Test("what is due together comes in the order of adding, and far ahead comes early")
     func order() {
-        var deadlines = Deadlines<Int>(startingAt: .start)
-        for number in 0..<10 { deadlines.add(number, due: .start + .milliseconds(50)) }
-        deadlines.add(99, due: .start + .seconds(1000))
-        func taken(until time: Duration) -> [Int] { deadlines.take(until: .start + time) }
+        var deadlines = TimerWheel<Int>(startingAt: .start)
+        for number in 0..<10 { deadlines.add(number, deadline: .start + .milliseconds(50)) }
+        deadlines.add(99, deadline: .start + .seconds(1000))
+        func taken(until time: Duration) -> [Int] { deadlines.popExpired(until: .start + time) }
         let early = taken(until: .milliseconds(40))
         #expect(early == [])
         let together = taken(until: .milliseconds(60))
         #expect(together == Array(0..<10))
-        #expect(deadlines.next! <= .start + .seconds(82))
+        #expect(deadlines.nextDeadline! <= .start + .seconds(82))
         let far = taken(until: .seconds(5000))
         #expect(far == [99])
-        #expect(deadlines.next == nil)
+        #expect(deadlines.nextDeadline == nil)
         // A long sleep takes everything, too.
-        deadlines.add(1, due: .start + .seconds(5001))
+        deadlines.add(1, deadline: .start + .seconds(5001))
         let all = taken(until: .seconds(90_000))
         #expect(all == [1])
     }
@@ -161,7 +161,7 @@ struct ReplyQueueTests {
         var left: UInt64 = 0
         while left < 5000 {
             if added < 5000, generator.next() % 2 == 0 {
-                #expect(queue.next == added)
+                #expect(queue.nextNumber == added)
                 let parts = Int(generator.next() % 4)
                 for part in 0..<parts {
                     queue.append(.values, .two, isLast: part == parts - 1)
@@ -173,16 +173,16 @@ struct ReplyQueueTests {
             } else if !open.isEmpty {
                 let number = open.remove(
                     at: Int(generator.next() % UInt64(min(open.count, 50))))
-                let answer = ReplyQueue.Answer.bytes(Array("\(number)".utf8))
+                let answer = ReplyQueue.PartResult.bytes(Array("\(number)".utf8))
                 let isTaken = queue.receive(answer, number)
                 let isTakenAgain = queue.receive(answer, number)
                 #expect(isTaken && !isTakenAgain)
             }
-            while let count = queue.oldest() {
+            while let count = queue.oldestCompletePartCount() {
                 let parts = commands.removeFirst()
                 #expect(count == parts)
                 for place in 0..<count {
-                    guard case .bytes(let bytes) = queue[place].answer else {
+                    guard case .bytes(let bytes) = queue[place].result else {
                         Issue.record("no answer in \(place)")
                         return
                     }
@@ -194,8 +194,8 @@ struct ReplyQueueTests {
             #expect(UInt64(queue.count) == added - left)
             #expect(!open.contains { $0 < left })
         }
-        while let count = queue.oldest() { queue.remove(count) }
-        let late = [queue.receive(.end, 17), queue.receive(.end, added + 1)]
+        while let count = queue.oldestCompletePartCount() { queue.remove(count) }
+        let late = [queue.receive(.abandoned, 17), queue.receive(.abandoned, added + 1)]
         #expect(!late.contains(true))
     }
 
@@ -204,17 +204,17 @@ struct ReplyQueueTests {
         for (parts, size) in [(1024, 0), (8, 1 << 20)] {
             var queue = ReplyQueue()
             for _ in 0..<parts {
-                #expect(queue.hasRoom)
+                #expect(queue.hasCapacity)
                 queue.append(.get, .two, size: size)
             }
-            #expect(!queue.hasRoom)
+            #expect(!queue.hasCapacity)
             // What was expected to be long is short.
-            let isTaken = queue.receive(.end, size: 0, 0)
-            #expect(isTaken && queue.hasRoom == (size > 0))
-            let count = queue.oldest()
+            let isTaken = queue.receive(.abandoned, size: 0, 0)
+            #expect(isTaken && queue.hasCapacity == (size > 0))
+            let count = queue.oldestCompletePartCount()
             #expect(count == 1)
             queue.remove(1)
-            #expect(queue.hasRoom)
+            #expect(queue.hasCapacity)
         }
     }
 }

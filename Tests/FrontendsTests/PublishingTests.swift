@@ -11,7 +11,7 @@ struct PublishingTests {
 
     private func publish(_ text: String, to channel: String) {
         face.test.change {
-            $0.publishing.publish(Array(text.utf8), to: Array(channel.utf8), nil, &$0.context)
+            $0.pubSub.publish(Array(text.utf8), to: Array(channel.utf8), nil, &$0.context)
         }
     }
 
@@ -60,7 +60,7 @@ struct PublishingTests {
             face.call("PUBSUB", "NUMSUB", "a", "b") == "*4\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n:0\r\n")
         #expect(face.call("PUBSUB", "CHANNELS") == "*1\r\n$1\r\na\r\n")
         face.test.node.handle(.sessionClosed(face.session.id), at: face.test.now)
-        #expect(face.test.node.publishing.subscriptions.count(of: face.session.id) == 0)
+        #expect(face.test.node.pubSub.subscriptions.count(of: face.session.id) == 0)
     }
 
     @Test("who listens to keys hears which were written, deleted or have expired, once each")
@@ -98,7 +98,7 @@ struct PublishingTests {
         // By now it looks ten times a second.
         face.test.advance(.seconds(9))
         #expect(face.proceed() == "")
-        let push = Request.operate("jobs", Operation("rpush", "first"))
+        let push = Request.atomic("jobs", AtomicCommand("rpush", "first"))
         face.test.node.handle(
             .request(push, RequestID(session: 77, number: 999), deadline: nil), at: face.test.now)
         face.test.advance(.milliseconds(4))
@@ -110,12 +110,12 @@ struct PublishingTests {
         #expect(face.call("CLIENT", "TRACKING", "ON").hasPrefix("-ERR"))
         _ = face.call("HELLO", "3")
         #expect(face.call("CLIENT", "TRACKING", "ON") == "+OK\r\n")
-        face.test.change { $0.publishing.invalidateCaches(&$0.context) }
+        face.test.change { $0.pubSub.invalidateCaches(&$0.context) }
         #expect(face.proceed() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
         #expect(face.call("CLIENT", "TRACKING", "OFF") == "+OK\r\n")
-        face.test.node.now = Moment(
+        face.test.node.now = EventTime(
             instant: face.test.now.instant + .seconds(1), wall: face.test.now.wall)
-        face.test.change { $0.publishing.invalidateCaches(&$0.context) }
+        face.test.change { $0.pubSub.invalidateCaches(&$0.context) }
         #expect(face.proceed() == "")
     }
 }

@@ -181,7 +181,7 @@ struct RESPGrepTests {
         #expect(lines.count + (rest?.count ?? 0) == 24_000)
         let keys = (lines + (rest ?? [])).compactMap { $0.elements?.first?.text }
         #expect(keys == keys.sorted())
-        #expect(test.metrics.grep.repliesCut == 1)
+        #expect(test.metrics.grep.repliesTruncated == 1)
         #expect(test.cancelledSearches == 1)
         // The room is there again for the next one.
         #expect(try face.value("GREP needle").elements?.first?.elements?.count == lines.count)
@@ -209,6 +209,6 @@ struct RESPGrepTests {
             pages += 1
         } while !cursor.isEmpty && pages < 10
         #expect(found == ["a:1"] + (1...300_000).map { "big:\($0)" } + ["c:1"])
-        #expect(pages == 3 && test.metrics.grep.repliesCut == 2)
+        #expect(pages == 3 && test.metrics.grep.repliesTruncated == 2)
     }
 }

@@ -43,7 +43,7 @@ struct RESPToolTests {
 
     @Test("CONFIG GET knows settings in any case")
     func config() throws {
-        let face = TestFace(TestNode { $0.limits.memory = 5 << 20 })
+        let face = TestFace(TestNode { $0.limits.maxMemory = 5 << 20 })
         for name in ["maxmemory", "MAXMEMORY", "MaxMem?ry"] {
             #expect(
                 try face.value("CONFIG GET \(name)").elements?.map(\.text) == [
@@ -174,7 +174,7 @@ struct RESPToolTests {
         #expect(other.call("CLIENT", "UNBLOCK", "9") == ":0\r\n")
         for (option, reply) in [("TIMEOUT", "*-1\r\n"), ("ERROR", "-UNBLOCKED client")] {
             #expect(waiting.call("BLPOP", "queue", "0") == "")
-            let count = test.node.waitingClients
+            let count = test.node.blockedClients
             #expect(count == 1)
             let isDone = test.node.unblock(9, withError: option == "ERROR")
             #expect(isDone)

@@ -127,7 +127,7 @@ struct RedisConnectionTests {
         }
         let face = TestFace(test)
         #expect(Self.pipeline.map { face.send([$0]) }.joined() == whole)
-        #expect(face.session.isOver)
+        #expect(face.session.isClosing)
     }
 
     @Test("short commands with long answers wait until answers have left (W6)")
@@ -141,7 +141,7 @@ struct RedisConnectionTests {
         }
         flood += Array("*2\r\n$4\r\nEC".utf8)
         var answers = [face.send(flood)]
-        #expect(answers[0].utf8.count < RedisConnection.pauseOutput + 310_000)
+        #expect(answers[0].utf8.count < RedisConnection.outputHighWaterMark + 310_000)
         while answers.count < 100, let last = answers.last, !last.isEmpty {
             answers.append(face.proceed())
         }
@@ -188,7 +188,7 @@ struct RedisConnectionTests {
         "MSET writes nothing when a key or a value is refused",
         arguments: [(key: 1, value: 70_001), (0, 1), (65_536, 1)])
     func refusedItem(key: Int, value: Int) {
-        let face = TestFace(TestNode { $0.limits.value = 70_000 })
+        let face = TestFace(TestNode { $0.limits.maxValueSize = 70_000 })
         let words = [
             "MSET", "a", "1", String(repeating: "k", count: key),
             String(repeating: "v", count: value),
@@ -211,7 +211,7 @@ struct RedisConnectionTests {
         for split in [0, 16, 20, bytes.count - body.count, bytes.count - 3] {
             let face = TestFace(test)
             #expect(face.send(bytes[..<split]) + face.send(bytes[split...]) == "+PONG\r\n")
-            #expect(face.session.isOver)
+            #expect(face.session.isClosing)
         }
         #expect(TestFace(test).call("DBSIZE") == ":0\r\n")
     }
@@ -228,7 +228,7 @@ struct RedisConnectionTests {
         let reply = face.send(Array("PING\r\n".utf8) + Array(bytes.utf8))
         #expect(reply.hasPrefix("+PONG\r\n-ERR Protocol error: "))
         #expect(reply.contains(reason), "\(reply)")
-        #expect(face.session.isOver)
+        #expect(face.session.isClosing)
         #expect(face.call("PING") == "")
     }
 

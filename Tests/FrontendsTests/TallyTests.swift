@@ -13,7 +13,7 @@ struct TallyTests {
         WriteReceipt(version: .zero, acks: 1, owners: 1, existed: false))
 
     private func error(_ responses: Response...) -> String? {
-        var tally = Tally()
+        var tally = MultiKeyResult()
         for response in responses { tally.add(.response(response)) }
         return tally.error
     }

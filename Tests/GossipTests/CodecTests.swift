@@ -12,8 +12,8 @@ import Testing
 struct CodecTests {
     static let envelope = GossipEnvelope(cluster: "garden")
 
-    static var metadata: Metadata {
-        var metadata = Metadata()
+    static var metadata: MemberMetadata {
+        var metadata = MemberMetadata()
         metadata.respPort = 6379
         metadata.httpPort = 8080
         metadata.zone = "zürich-1"
@@ -24,24 +24,25 @@ struct CodecTests {
         metadata.clusterID = NodeID(high: 3, low: 4)
         metadata.viewDigest = 77
         metadata.recovering = 1024
-        metadata.protocolMaximum = 2
+        metadata.maxProtocolVersion = 2
         metadata.extra = [1, 2, 3]
         return metadata
     }
 
-    static let claims: [Claim] = [
-        Claim(
+    static let claims: [MembershipUpdate] = [
+        MembershipUpdate(
             id: NodeID(high: 1, low: 2), name: "rose", address: Address(host: "::1", port: 1),
-            standing: Standing(bootEpoch: 5, incarnation: 6, liveness: .alive),
-            profile: Profile(version: 9, metadata: metadata)),
-        Claim(
+            state: MemberState(bootEpoch: 5, incarnation: 6, liveness: .alive),
+            versionedMetadata: VersionedMetadata(version: 9, metadata: metadata)),
+        MembershipUpdate(
             id: NodeID(high: 1, low: 3), name: "", address: Address(host: "h", port: 65535),
-            standing: Standing(bootEpoch: 5, incarnation: 6, liveness: .suspect),
+            state: MemberState(bootEpoch: 5, incarnation: 6, liveness: .suspect),
             accusers: (0..<4).map { NodeID(high: 9, low: $0) }),
-        Claim(
+        MembershipUpdate(
             id: NodeID(high: 1, low: 4), name: "x", address: Address(host: "h", port: 2),
-            standing: Standing(
-                bootEpoch: GossipLimit.counter, incarnation: GossipLimit.counter, liveness: .dead)),
+            state: MemberState(
+                bootEpoch: GossipLimit.maxCounter, incarnation: GossipLimit.maxCounter,
+                liveness: .dead)),
     ]
 
     static let corpus: [GossipDatagram] = {
@@ -51,25 +52,25 @@ struct CodecTests {
             .pingRequest(nonce: 3, target: NodeID(high: .max, low: .max)),
             .relayedAck(nonce: 4, healthy: true), .gossip, .pull(nonce: 5, after: nil),
             .pull(nonce: 6, after: NodeID(high: 1, low: 2)), .table(nonce: 7, next: nil),
-            .table(nonce: 8, next: NodeID(high: 5, low: 5)), .refuse, .nack(nonce: 9),
-            .rival(nonce: 10, settled: true, began: 4),
+            .table(nonce: 8, next: NodeID(high: 5, low: 5)), .reject, .nack(nonce: 9),
+            .duplicateNode(nonce: 10, established: true, firstBootEpoch: 4),
         ]
         let broadcast = GossipBroadcast(
-            origin: Identity(id: NodeID(high: 1, low: 1), bootEpoch: 2),
+            origin: MemberIdentity(id: NodeID(high: 1, low: 1), bootEpoch: 2),
             kind: BroadcastKind(rawValue: 2)!,
             sequence: 3,
-            payload: [UInt8](repeating: 200, count: GossipLimit.broadcast))
+            payload: [UInt8](repeating: 200, count: GossipLimit.maxBroadcastSize))
         return messages.enumerated().map { index, message in
             GossipDatagram(
-                sender: Identity(id: TestNetwork.id(7), bootEpoch: 1), message: message,
-                claims: Array(claims.prefix(index % 4)),
+                sender: MemberIdentity(id: TestNetwork.id(7), bootEpoch: 1), message: message,
+                updates: Array(claims.prefix(index % 4)),
                 broadcasts: index % 2 == 0 ? [] : [broadcast])
         }
     }()
 
     static func body(_ datagram: GossipDatagram) -> [UInt8] {
         encoded(
-            datagram.message, sender: 7, claims: datagram.claims, broadcasts: datagram.broadcasts)
+            datagram.message, sender: 7, claims: datagram.updates, broadcasts: datagram.broadcasts)
     }
 
     @Test("every message comes back as it went, with or without padding", arguments: corpus)
@@ -77,7 +78,7 @@ struct CodecTests {
         let body = Self.body(datagram)
         #expect(GossipDatagram(body[...]) == datagram)
         #expect(GossipDatagram((body + [0, 0, 0])[...]) == datagram)
-        #expect(Self.envelope.open(Self.envelope.seal(body)[...]) == .body(body[...]))
+        #expect(Self.envelope.unwrap(Self.envelope.wrap(body)[...]) == .body(body[...]))
     }
 
     @Test("the checksum is the CRC-32 that everybody has")
@@ -89,47 +90,47 @@ struct CodecTests {
     func prefixes(_ datagram: GossipDatagram) {
         let body = Self.body(datagram)
         for count in body.indices { #expect(GossipDatagram(body[..<count]) == nil) }
-        let sealed = Self.envelope.seal(body)
-        for count in sealed.indices { #expect(Self.envelope.open(sealed[..<count]) == .damaged) }
+        let sealed = Self.envelope.wrap(body)
+        for count in sealed.indices { #expect(Self.envelope.unwrap(sealed[..<count]) == .corrupt) }
     }
 
     @Test("every single corrupted byte is noticed", arguments: corpus)
     func corruption(_ datagram: GossipDatagram) {
-        let sealed = Self.envelope.seal(Self.body(datagram))
+        let sealed = Self.envelope.wrap(Self.body(datagram))
         var node = Self.node()
         for index in sealed.indices {
             for mask in [UInt8(0x01), 0x80, 0xff] {
                 var damaged = sealed
                 damaged[index] ^= mask
-                #expect(Self.envelope.open(damaged[...]) == .damaged)
+                #expect(Self.envelope.unwrap(damaged[...]) == .corrupt)
                 var effects: [GossipEffect] = []
                 let source = Address(host: "x", port: 1)
                 node.receive(damaged, from: source, now: .start, into: &effects)
-                #expect(effects == [.refused(.undecodable(from: source))])
+                #expect(effects == [.rejected(.undecodable(from: source))])
             }
         }
     }
 
     @Test("another format is told apart from damage")
     func otherFormat() {
-        var content = Array(Self.envelope.seal([]).dropLast(4))
+        var content = Array(Self.envelope.wrap([]).dropLast(4))
         content[4] = 9
         var writer = ByteWriter()
         writer.write(raw: content)
         writer.write(DatagramChecksum.checksum(content[...]))
-        #expect(Self.envelope.open(writer.bytes[...]) == .otherFormat(9))
+        #expect(Self.envelope.unwrap(writer.bytes[...]) == .unsupportedFormat(9))
     }
 
     @Test("counts, names, accusers and metadata beyond their bounds are refused")
     func bounds() {
-        let excessive: [(inout Claim) -> Void] = [
-            { $0.name = String(repeating: "n", count: GossipLimit.memberName + 1) },
+        let excessive: [(inout MembershipUpdate) -> Void] = [
+            { $0.name = String(repeating: "n", count: GossipLimit.maxMemberNameLength + 1) },
             { $0.address = Address(host: String(repeating: "h", count: 254), port: 1) },
-            { $0.standing.incarnation = GossipLimit.counter + 1 },
-            { $0.standing.bootEpoch = GossipLimit.counter + 1 },
-            { $0.profile?.version = GossipLimit.counter + 1 },
+            { $0.state.incarnation = GossipLimit.maxCounter + 1 },
+            { $0.state.bootEpoch = GossipLimit.maxCounter + 1 },
+            { $0.versionedMetadata?.version = GossipLimit.maxCounter + 1 },
             {
-                $0.standing.liveness = .suspect
+                $0.state.liveness = .suspect
                 $0.accusers = (0...4).map { NodeID(high: 0, low: $0) }
             },
         ]
@@ -138,7 +139,9 @@ struct CodecTests {
             exceed(&claim)
             #expect(GossipDatagram(encoded(.gossip, sender: 7, claims: [claim])[...]) == nil)
         }
-        #expect(Metadata([UInt8](repeating: 0, count: GossipLimit.metadata + 1)[...]) == nil)
+        #expect(
+            MemberMetadata([UInt8](repeating: 0, count: GossipLimit.maxMetadataSize + 1)[...])
+                == nil)
     }
 
     @Test("labels that are too long are cut at a character and metadata stays within its bound")
@@ -146,19 +149,19 @@ struct CodecTests {
         var metadata = Self.metadata
         metadata.zone = String(repeating: "ü", count: 100)
         metadata.host = String(repeating: "x", count: 100)
-        metadata.extra = [UInt8](repeating: 1, count: Metadata.extraLimit)
+        metadata.extra = [UInt8](repeating: 1, count: MemberMetadata.maxExtraSize)
         var writer = ByteWriter()
         metadata.encode(into: &writer)
-        #expect(writer.bytes.count <= GossipLimit.metadata)
-        let decoded = try #require(Metadata(writer.bytes[...]))
+        #expect(writer.bytes.count <= GossipLimit.maxMetadataSize)
+        let decoded = try #require(MemberMetadata(writer.bytes[...]))
         #expect(decoded.zone == String(repeating: "ü", count: 32))
         #expect(decoded.host.utf8.count == 64)
     }
 
     static func node() -> Membership {
         var node = Membership(
-            identity: Identity(id: NodeID(high: 1, low: 1), bootEpoch: 1), name: "n",
-            address: Address(host: "n", port: 1), cluster: "garden", metadata: Metadata(),
+            identity: MemberIdentity(id: NodeID(high: 1, low: 1), bootEpoch: 1), name: "n",
+            address: Address(host: "n", port: 1), cluster: "garden", metadata: MemberMetadata(),
             configuration: .lan, seeds: [], seed: 1)
         var effects: [GossipEffect] = []
         node.start(now: .start, into: &effects)
@@ -180,7 +183,7 @@ struct CodecTests {
         for _ in 0..<Self.rounds {
             let sealed =
                 Bool.random(using: &dice)
-                ? Self.envelope.seal(Self.mutated(&dice)) : HeartbeatTests.mutated(&dice)
+                ? Self.envelope.wrap(Self.mutated(&dice)) : HeartbeatTests.mutated(&dice)
             now = now + .milliseconds(Int64.random(in: 0...400, using: &dice))
             let source = Address(host: "x", port: UInt16.random(in: 1...5, using: &dice))
             node.receive(sealed, from: source, now: now, into: &effects)
@@ -194,29 +197,30 @@ struct CodecTests {
             }
             effects.removeAll(keepingCapacity: true)
         }
-        #expect(node.members.count <= GossipConfiguration.lan.maximumMembers)
+        #expect(node.members.count <= GossipConfiguration.lan.maxMembers)
         #expect(node.members.map(\.id) == node.members.map(\.id).sorted())
         #expect(node.member(node.id)?.liveness == .alive)
     }
 
-    static let streams: [StreamMessage] = [
+    static let streams: [GossipStreamMessage] = [
         .probe(nonce: 1), .probeAck(nonce: .max, healthy: false),
-        .compare(digests: (0..<UInt64(StreamMessage.parts)).map { $0 &* 0x9e37_79b9_7f4a_7c15 }),
-        .differ(parts: 5, entries: []),
+        .compare(
+            digests: (0..<UInt64(GossipStreamMessage.buckets)).map { $0 &* 0x9e37_79b9_7f4a_7c15 }),
+        .differ(buckets: 5, entries: []),
         .differ(
-            parts: .max,
+            buckets: .max,
             entries: (0..<3).map { .init(id: NodeID(high: 1, low: $0), fingerprint: $0) }),
-        .claims([], wanted: []), .claims(claims, wanted: [NodeID(high: 1, low: 9)]),
+        .updates([], wanted: []), .updates(claims, wanted: [NodeID(high: 1, low: 9)]),
     ]
 
     @Test(
         "every message of a stream comes back, and no part of one or more than one decodes",
         arguments: streams)
-    func streamRoundTrip(_ message: StreamMessage) {
+    func streamRoundTrip(_ message: GossipStreamMessage) {
         let bytes = message.encoded()
-        #expect(StreamMessage(bytes[...]) == message)
-        for count in bytes.indices { #expect(StreamMessage(bytes[..<count]) == nil) }
-        #expect(StreamMessage((bytes + [0])[...]) == nil)
+        #expect(GossipStreamMessage(bytes[...]) == message)
+        for count in bytes.indices { #expect(GossipStreamMessage(bytes[..<count]) == nil) }
+        #expect(GossipStreamMessage((bytes + [0])[...]) == nil)
     }
 
     @Test("hostile messages by stream break nothing and grow nothing")
@@ -243,7 +247,7 @@ struct CodecTests {
             }
             effects.removeAll(keepingCapacity: true)
         }
-        #expect(node.members.count <= GossipConfiguration.lan.maximumMembers)
+        #expect(node.members.count <= GossipConfiguration.lan.maxMembers)
         #expect(node.member(node.id)?.liveness == .alive)
     }
 

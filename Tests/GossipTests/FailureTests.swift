@@ -45,7 +45,9 @@ struct FailureTests {
             let survivors = Array(0..<victim)
             if crash.hasEvidence {
                 for index in survivors {
-                    network.with(index) { $0.suspect(TestNetwork.id(victim), now: $1, into: &$2) }
+                    network.with(index) {
+                        $0.reportUnreachable(TestNetwork.id(victim), now: $1, into: &$2)
+                    }
                 }
             }
             let time = network.run(until: crash.bound) { network in

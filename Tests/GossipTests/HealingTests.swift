@@ -47,16 +47,16 @@ struct HealingTests {
         let count = 4 + seed
         let all = Array(0..<count)
         let topology = all.map { index in
-            Claim(
+            MembershipUpdate(
                 id: TestNetwork.id(index), name: "node\(index)",
                 address: TestNetwork.address(index),
-                standing: Standing(bootEpoch: 0, incarnation: 0, liveness: .dead))
+                state: MemberState(bootEpoch: 0, incarnation: 0, liveness: .dead))
         }
         var network = TestNetwork(seed: UInt64(seed))
         network.split(Array(0..<count / 2), Array(count / 2..<count))
         for index in all {
             network.start(index, seeds: [], bootEpoch: 7, remembered: topology)
-            network.with(index) { node, _, _ in node.keep(all.map(TestNetwork.id)) }
+            network.with(index) { node, _, _ in node.pin(all.map(TestNetwork.id)) }
         }
         network.run(for: .seconds(90))
         #expect(network.agree(Array(0..<count / 2)))
@@ -70,8 +70,8 @@ struct HealingTests {
     func protocols() {
         var network = TestNetwork(seed: 5)
         for (index, range) in [(1, 3), (2, 4), (1, 2)].enumerated() {
-            var metadata = Metadata()
-            (metadata.protocolMinimum, metadata.protocolMaximum) = (
+            var metadata = MemberMetadata()
+            (metadata.minProtocolVersion, metadata.maxProtocolVersion) = (
                 UInt16(range.0), UInt16(range.1)
             )
             network.start(index, seeds: [0], metadata: metadata)
@@ -88,15 +88,15 @@ struct HealingTests {
     func poison() {
         var network = TestNetwork(seed: 6)
         network.form(3)
-        network.with(0) { node, _, _ in node.latestBootEpoch = 1000 }
-        func claim(_ subject: Int, _ boot: UInt64, _ incarnation: UInt64) -> Claim {
-            Claim(
+        network.with(0) { node, _, _ in node.maxBootEpoch = 1000 }
+        func claim(_ subject: Int, _ boot: UInt64, _ incarnation: UInt64) -> MembershipUpdate {
+            MembershipUpdate(
                 id: TestNetwork.id(subject), name: "x", address: TestNetwork.address(subject),
-                standing: Standing(bootEpoch: boot, incarnation: incarnation, liveness: .dead))
+                state: MemberState(bootEpoch: boot, incarnation: incarnation, liveness: .dead))
         }
         let claims = [
-            claim(1, 1001, 0), claim(0, 1001, 0), claim(2, 5, GossipLimit.incarnationLeap + 1),
-            claim(9, 1, GossipLimit.incarnationLeap + 1), claim(9, GossipLimit.counter, 0),
+            claim(1, 1001, 0), claim(0, 1001, 0), claim(2, 5, GossipLimit.maxIncarnationJump + 1),
+            claim(9, 1, GossipLimit.maxIncarnationJump + 1), claim(9, GossipLimit.maxCounter, 0),
         ]
         network.tell(0, claims, from: 1)
         #expect(network.nodes[0]?.statistics.implausible == claims.count)
@@ -110,10 +110,10 @@ struct HealingTests {
     func drivenUp() {
         var network = TestNetwork(seed: 7)
         network.form(2)
-        let claim = Claim(
+        let claim = MembershipUpdate(
             id: TestNetwork.id(0), name: "node0", address: TestNetwork.address(0),
-            standing: Standing(
-                bootEpoch: 1, incarnation: GossipLimit.incarnationLeap, liveness: .suspect))
+            state: MemberState(
+                bootEpoch: 1, incarnation: GossipLimit.maxIncarnationJump, liveness: .suspect))
         network.tell(0, [claim], from: 1)
         #expect(network.effects[0]?.contains(.bootEpochBehind(known: 1)) == true)
         network.with(0) { node, now, _ in node.adopt(bootEpoch: 2, now: now) }

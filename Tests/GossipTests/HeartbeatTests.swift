@@ -12,14 +12,14 @@ struct HeartbeatTests {
             sender: NodeID(high: .max, low: 1), nonce: .max, target: .max, digest: 0x0102_0304),
         .ping(
             sender: NodeID(high: 1, low: 2), nonce: 7,
-            target: Heartbeat.mark(of: NodeID(high: 1, low: 1)), digest: 0),
+            target: Heartbeat.shortID(of: NodeID(high: 1, low: 1)), digest: 0),
         .ack(nonce: 1, digest: .max), .ack(nonce: .max, digest: 0),
     ]
 
     @Test("every one comes back as it went, in 46 or 26 bytes", arguments: corpus)
     func roundTrip(_ heartbeat: Heartbeat) {
-        let bytes = Self.envelope.seal(heartbeat)
-        #expect(Self.envelope.open(bytes[...]) == .heartbeat(heartbeat))
+        let bytes = Self.envelope.wrap(heartbeat)
+        #expect(Self.envelope.unwrap(bytes[...]) == .heartbeat(heartbeat))
         let isPing = if case .ping = heartbeat { true } else { false }
         #expect(bytes.count == (isPing ? 46 : 26))
         #expect(GossipEnvelope.format(of: bytes[...]) == .heartbeat)
@@ -29,24 +29,24 @@ struct HeartbeatTests {
         "no part of one, no longer one, none with a changed byte and none of another cluster opens",
         arguments: corpus)
     func damage(_ heartbeat: Heartbeat) {
-        let bytes = Self.envelope.seal(heartbeat)
-        for count in bytes.indices { #expect(Self.envelope.open(bytes[..<count]) == .damaged) }
-        #expect(Self.envelope.open((bytes + [0])[...]) == .damaged)
+        let bytes = Self.envelope.wrap(heartbeat)
+        for count in bytes.indices { #expect(Self.envelope.unwrap(bytes[..<count]) == .corrupt) }
+        #expect(Self.envelope.unwrap((bytes + [0])[...]) == .corrupt)
         for index in bytes.indices {
             for mask in [UInt8(0x01), 0x80, 0xff] {
                 var damaged = bytes
                 damaged[index] ^= mask
-                #expect(Self.envelope.open(damaged[...]) == .damaged)
+                #expect(Self.envelope.unwrap(damaged[...]) == .corrupt)
             }
         }
-        #expect(GossipEnvelope(cluster: "orchard").open(bytes[...]) == .damaged)
+        #expect(GossipEnvelope(cluster: "orchard").unwrap(bytes[...]) == .corrupt)
     }
 
     @Test("one that is longer than it says is refused even with a good checksum", arguments: corpus)
     func trailing(_ heartbeat: Heartbeat) {
-        var content = Array(Self.envelope.seal(heartbeat).dropLast(4))
+        var content = Array(Self.envelope.wrap(heartbeat).dropLast(4))
         content.append(0)
-        #expect(Self.envelope.open(Self.closed(content)[...]) == .damaged)
+        #expect(Self.envelope.unwrap(Self.closed(content)[...]) == .corrupt)
     }
 
     @Test("a cluster at rest sends nothing but heartbeats, one of each a node and second (S5)")
@@ -73,13 +73,13 @@ struct HeartbeatTests {
         for (target, answers) in [(0, 1), (1, 0), (5, 0)] {
             let ping = Heartbeat.ping(
                 sender: TestNetwork.id(1), nonce: 77,
-                target: Heartbeat.mark(of: TestNetwork.id(target)), digest: 0)
+                target: Heartbeat.shortID(of: TestNetwork.id(target)), digest: 0)
             network.with(0) { node, now, effects in
                 node.receive(
-                    envelope.seal(ping), from: TestNetwork.address(1), now: now, into: &effects)
+                    envelope.wrap(ping), from: TestNetwork.address(1), now: now, into: &effects)
                 let sent = effects.compactMap { effect -> Heartbeat? in
                     guard case .send(let bytes, TestNetwork.address(1)) = effect,
-                        case .heartbeat(let heartbeat) = envelope.open(bytes[...])
+                        case .heartbeat(let heartbeat) = envelope.unwrap(bytes[...])
                     else { return nil }
                     return heartbeat
                 }
@@ -103,7 +103,7 @@ struct HeartbeatTests {
             for index in 0..<2 {
                 network.with(index) { node, now, effects in
                     node.receive(
-                        envelope.seal(ack), from: TestNetwork.address(2), now: now, into: &effects)
+                        envelope.wrap(ack), from: TestNetwork.address(2), now: now, into: &effects)
                 }
             }
         }
@@ -113,7 +113,7 @@ struct HeartbeatTests {
     /// A heartbeat with bytes changed, cut off or added, and mostly with a good checksum.
     static func mutated(_ dice: inout SeededGenerator) -> [UInt8] {
         var content = Array(
-            envelope.seal(corpus[Int.random(in: 0..<corpus.count, using: &dice)]).dropLast(4))
+            envelope.wrap(corpus[Int.random(in: 0..<corpus.count, using: &dice)]).dropLast(4))
         for _ in 0..<Int.random(in: 0...3, using: &dice) where content.count > 5 {
             let index = Int.random(in: 5..<content.count, using: &dice)
             switch Int.random(in: 0..<5, using: &dice) {

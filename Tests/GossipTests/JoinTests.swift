@@ -65,11 +65,11 @@ struct JoinTests {
         let messages: [GossipMessage] = [
             .pull(nonce: 1, after: nil), .ping(nonce: 2, target: TestNetwork.id(0), digest: 9),
             .ack(nonce: 3, digest: 9, healthy: true), .gossip, .table(nonce: 4, next: nil),
-            .pingRequest(nonce: 5, target: TestNetwork.id(1)), .refuse,
+            .pingRequest(nonce: 5, target: TestNetwork.id(1)), .reject,
         ]
         for message in messages {
             for padding in [0, 100, 700, 1300] {
-                let question = envelope.seal(
+                let question = envelope.wrap(
                     encoded(message, sender: 99) + [UInt8](repeating: 0, count: padding))
                 network.with(0) { node, now, effects in
                     node.receive(question, from: stranger, now: now, into: &effects)
@@ -87,7 +87,7 @@ struct JoinTests {
 
 /// A body as an old or a hostile sender might write it.
 func encoded(
-    _ message: GossipMessage, sender: Int, bootEpoch: UInt64 = 1, claims: [Claim] = [],
+    _ message: GossipMessage, sender: Int, bootEpoch: UInt64 = 1, claims: [MembershipUpdate] = [],
     broadcasts: [GossipBroadcast] = []
 ) -> [UInt8] {
     var writer = ByteWriter()

@@ -8,13 +8,13 @@ struct LifeguardTests {
     @Test("health stretches times up to its limit and never below themselves")
     func score() {
         var health = LocalHealth(limit: 3)
-        health.note(-1)
-        #expect(health.stretched(.seconds(1)) == .seconds(1))
-        health.note(1)
-        #expect(health.stretched(.seconds(1)) == .seconds(2))
-        health.note(9)
-        #expect(health.stretched(.seconds(1)) == .seconds(3))
-        health.note(-9)
+        health.adjust(-1)
+        #expect(health.scaled(.seconds(1)) == .seconds(1))
+        health.adjust(1)
+        #expect(health.scaled(.seconds(1)) == .seconds(2))
+        health.adjust(9)
+        #expect(health.scaled(.seconds(1)) == .seconds(3))
+        health.adjust(-9)
         #expect(health.score == 0)
     }
 
@@ -53,39 +53,39 @@ struct LifeguardTests {
     func blame(nacks: Int) {
         var probe = Probe(
             target: NodeID(high: 1, low: 1), nonce: 1, sent: .start, deadline: .start)
-        #expect(probe.blame == 1)
-        probe.helpers = 3
+        #expect(probe.healthPenalty == 1)
+        probe.intermediaries = 3
         probe.nacks = nacks
-        #expect(probe.blame == 3 - nacks)
+        #expect(probe.healthPenalty == 3 - nacks)
     }
 
     @Test("a ping tells a suspect that it is one, unless buddies are switched off")
     func buddy() {
-        func tells(_ lifeguard: Lifeguard) -> Bool {
+        func tells(_ lifeguard: LifeguardFeatures) -> Bool {
             var configuration = GossipConfiguration.lan
             configuration.lifeguard = lifeguard
             var network = TestNetwork(seed: 3, configuration: configuration)
             network.form(3)
             let suspect = TestNetwork.id(2)
-            let claim = Claim(
+            let claim = MembershipUpdate(
                 id: suspect, name: "node2", address: TestNetwork.address(2),
-                standing: Standing(bootEpoch: 1, incarnation: 0, liveness: .suspect),
+                state: MemberState(bootEpoch: 1, incarnation: 0, liveness: .suspect),
                 accusers: [TestNetwork.id(1)])
             network.tell(0, [claim], from: 1)
-            var told: [Claim] = []
+            var told: [MembershipUpdate] = []
             network.with(0) { node, now, effects in
                 // Nothing is left to be told by gossip.
-                node.dissemination = Dissemination()
+                node.dissemination = DisseminationQueue()
                 effects = []
                 node.send(
                     node.pingMessage(1, suspect), to: TestNetwork.address(2), about: suspect,
                     limit: 1400, into: &effects)
                 guard case .send(let bytes, _)? = effects.first,
-                    case .body(let body) = GossipEnvelope(cluster: "test").open(bytes[...])
+                    case .body(let body) = GossipEnvelope(cluster: "test").unwrap(bytes[...])
                 else { return }
-                told = GossipDatagram(body)?.claims ?? []
+                told = GossipDatagram(body)?.updates ?? []
             }
-            return told.contains { $0.id == suspect && $0.standing.liveness == .suspect }
+            return told.contains { $0.id == suspect && $0.state.liveness == .suspect }
         }
         #expect(tells(.buddy))
         #expect(!tells([]))
@@ -98,10 +98,10 @@ struct LifeguardTests {
         var suspicion = Suspicion(
             start: .start, accusers: [NodeID(high: 0, low: 1)], members: 30,
             configuration: configuration)
-        let shortest = Instant.start + configuration.shortestSuspicion(members: 30)
-        #expect(suspicion.deadline(witnesses: 28) == shortest)
+        let shortest = Instant.start + configuration.minSuspicionTimeout(members: 30)
+        #expect(suspicion.deadline(otherAliveCount: 28) == shortest)
         suspicion.confirm(by: NodeID(high: 0, low: 2))
-        #expect(suspicion.deadline(witnesses: 0) == shortest)
+        #expect(suspicion.deadline(otherAliveCount: 0) == shortest)
     }
 
     @Test("a member whose datagrams are all lost is kept alive by its streams")
@@ -114,7 +114,7 @@ struct LifeguardTests {
         network.blocked = Set((0..<4).map { TestNetwork.Link(source: 4, target: $0) })
         network.run(for: .seconds(60))
         #expect((0..<4).allSatisfy { network.kinds(about: 4, at: $0).isEmpty })
-        let answers = (0..<4).reduce(0) { $0 + (network.nodes[$1]?.statistics.streamAnswers ?? 0) }
+        let answers = (0..<4).reduce(0) { $0 + (network.nodes[$1]?.statistics.streamAcks ?? 0) }
         #expect(answers > 0)
         // Without streams the same loss is death.
         network.hasStreams = false

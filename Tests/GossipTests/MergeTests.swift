@@ -7,12 +7,12 @@ import Testing
 struct MergeTests {
     static func standing(
         _ boot: UInt64, _ incarnation: UInt64, _ liveness: MemberStatus.Liveness
-    ) -> Standing {
-        Standing(bootEpoch: boot, incarnation: incarnation, liveness: liveness)
+    ) -> MemberState {
+        MemberState(bootEpoch: boot, incarnation: incarnation, liveness: liveness)
     }
 
     /// From the weakest to the strongest belief.
-    static let ascending: [Standing] = [
+    static let ascending: [MemberState] = [
         standing(1, 0, .alive), standing(1, 0, .suspect), standing(1, 0, .dead),
         standing(1, 0, .left), standing(1, 1, .alive), standing(1, 1, .suspect),
         standing(1, 9, .left), standing(2, 0, .alive), standing(2, 0, .dead),
@@ -29,17 +29,18 @@ struct MergeTests {
         }
     }
 
-    static func claim(_ standing: Standing, metadata version: UInt64? = nil) -> Claim {
-        var metadata = Metadata()
+    static func claim(_ standing: MemberState, metadata version: UInt64? = nil) -> MembershipUpdate
+    {
+        var metadata = MemberMetadata()
         metadata.topologyEpoch = standing.bootEpoch * 100 + (version ?? 0)
-        return Claim(
+        return MembershipUpdate(
             id: NodeID(high: 0, low: 1), name: "life\(standing.bootEpoch)",
-            address: Address(host: "h", port: UInt16(standing.bootEpoch)), standing: standing,
-            profile: version.map { Profile(version: $0, metadata: metadata) })
+            address: Address(host: "h", port: UInt16(standing.bootEpoch)), state: standing,
+            versionedMetadata: version.map { VersionedMetadata(version: $0, metadata: metadata) })
     }
 
-    static func peer(_ claim: Claim) -> Peer {
-        Peer(claim, now: .start, retry: Backoff(first: .start, delay: .zero))
+    static func peer(_ claim: MembershipUpdate) -> MemberRecord {
+        MemberRecord(claim, now: .start, retry: Backoff(first: .start, delay: .zero))
     }
 
     @Test("claims merge to the same belief in every order of arrival", arguments: 0..<200)
@@ -52,16 +53,16 @@ struct MergeTests {
         let shuffled = claims.shuffled(using: &dice)
         var merged = Self.peer(shuffled[0])
         for claim in shuffled { _ = merged.merge(claim) }
-        #expect(merged.standing == Self.ascending.last)
+        #expect(merged.state == Self.ascending.last)
         #expect(merged.name == "life3")
         #expect(merged.address.port == 3)
-        #expect(merged.profile.version == 1)
-        #expect(merged.profile.metadata.topologyEpoch == 301)
+        #expect(merged.versionedMetadata.version == 1)
+        #expect(merged.versionedMetadata.metadata.topologyEpoch == 301)
     }
 
     struct Case: Sendable {
-        let from: Standing
-        let to: Standing
+        let from: MemberState
+        let to: MemberState
         let event: MemberEvent.Kind?
         let isNews: Bool
     }
@@ -95,20 +96,20 @@ struct MergeTests {
         var peer = Self.peer(Self.claim(row.from))
         let merge = peer.merge(Self.claim(row.to))
         #expect(merge.event == row.event)
-        #expect(merge.standing == row.isNews)
-        #expect(peer.standing == max(row.from, row.to))
+        #expect(merge.stateChanged == row.isNews)
+        #expect(peer.state == max(row.from, row.to))
     }
 
     @Test("metadata of an earlier life never returns")
     func oldMetadata() {
         var peer = Self.peer(Self.claim(Self.standing(2, 0, .alive), metadata: 1))
-        #expect(peer.merge(Self.claim(Self.standing(1, 0, .alive), metadata: 50)).isNothing)
-        #expect(peer.profile.metadata.topologyEpoch == 201)
+        #expect(peer.merge(Self.claim(Self.standing(1, 0, .alive), metadata: 50)).isEmpty)
+        #expect(peer.versionedMetadata.metadata.topologyEpoch == 201)
     }
 
     @Test("who comes and who goes may change when a suspicion ends, so timers are looked at anew")
     func revision() {
-        func peer(_ index: UInt64, _ liveness: MemberStatus.Liveness) -> Peer {
+        func peer(_ index: UInt64, _ liveness: MemberStatus.Liveness) -> MemberRecord {
             var claim = Self.claim(Self.standing(1, 0, liveness), metadata: 1)
             claim.id = NodeID(high: index, low: 0)
             return Self.peer(claim)
@@ -130,7 +131,7 @@ struct MergeTests {
     func digest() {
         var forward = MemberTable()
         var backward = MemberTable()
-        func peer(_ index: Int) -> Peer {
+        func peer(_ index: Int) -> MemberRecord {
             var claim = Self.claim(Self.standing(1, UInt64(index), .alive), metadata: 1)
             claim.id = NodeID(high: UInt64(index), low: 0)
             return Self.peer(claim)
@@ -139,10 +140,10 @@ struct MergeTests {
         for index in (0..<20).reversed() { backward.insert(peer(index)) }
         #expect(forward.digest == backward.digest)
         #expect(forward.peers.map(\.id) == forward.peers.map(\.id).sorted())
-        backward.update(3) { $0.profile.version = 2 }
+        backward.update(3) { $0.versionedMetadata.version = 2 }
         #expect(forward.digest != backward.digest)
-        forward.update(4) { $0.standing.liveness = .dead }
-        backward.update(3) { $0.profile.version = 1 }
+        forward.update(4) { $0.state.liveness = .dead }
+        backward.update(3) { $0.versionedMetadata.version = 1 }
         backward.remove(at: 4)
         #expect(forward.digest == backward.digest)
         #expect(forward.liveCount == 19 && backward.liveCount == 19)

@@ -13,7 +13,7 @@ struct PartitionTests {
         network.form(count)
         #expect(network.agree(all))
         for index in all {
-            network.with(index) { node, _, _ in node.keep(all.map(TestNetwork.id)) }
+            network.with(index) { node, _, _ in node.pin(all.map(TestNetwork.id)) }
         }
         network.split(Array(0..<count / 2), Array(count / 2..<count))
         network.run(for: .seconds(60))
@@ -41,11 +41,11 @@ struct PartitionTests {
     @Test("a kept member that was away for long is found within 30 s; others are forgotten")
     func longAway() {
         var configuration = GossipConfiguration.lan
-        configuration.forgetAfter = .seconds(120)
+        configuration.deadMemberRetention = .seconds(120)
         var network = TestNetwork(seed: 3, configuration: configuration)
         network.form(4)
         for index in 0..<2 {
-            network.with(index) { node, _, _ in node.keep((0..<3).map(TestNetwork.id)) }
+            network.with(index) { node, _, _ in node.pin((0..<3).map(TestNetwork.id)) }
         }
         network.crash(2)
         network.crash(3)

@@ -32,7 +32,7 @@ struct QuietTests {
         var network = TestNetwork(seed: UInt64(count))
         network.form(count)
         network.run(for: .seconds(20))
-        var metadata = Metadata()
+        var metadata = MemberMetadata()
         for round in 1...3 {
             metadata.topologyEpoch = UInt64(round)
             network.with(count - 1) { [metadata] node, now, _ in
@@ -55,7 +55,7 @@ struct QuietTests {
         network.form(6)
         network.run(for: .seconds(20))
         network.faults.loss = 0.9
-        var metadata = Metadata()
+        var metadata = MemberMetadata()
         metadata.viewDigest = 42
         network.with(0) { [metadata] node, now, _ in node.update(metadata: metadata, now: now) }
         network.run(for: .seconds(2))
@@ -73,14 +73,14 @@ struct QuietTests {
         var network = TestNetwork(seed: 1)
         for index in 0..<20 { network.start(index, seeds: [0]) }
         network.run(for: .milliseconds(600))
-        let payload = [UInt8](repeating: 7, count: GossipLimit.broadcast)
+        let payload = [UInt8](repeating: 7, count: GossipLimit.maxBroadcastSize)
         network.with(0) { node, now, _ in
             node.broadcast(BroadcastKind(rawValue: 3)!, payload, now: now)
         }
         network.run(for: .seconds(5))
         let expected = GossipEffect.broadcast(
             GossipBroadcast(
-                origin: Identity(id: TestNetwork.id(0), bootEpoch: 1),
+                origin: MemberIdentity(id: TestNetwork.id(0), bootEpoch: 1),
                 kind: BroadcastKind(rawValue: 3)!, sequence: 1,
                 payload: payload))
         for index in 1..<20 {

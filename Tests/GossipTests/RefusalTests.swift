@@ -12,12 +12,12 @@ struct RefusalTests {
         network.start(0, seeds: [], cluster: mine)
         network.start(1, seeds: [0], cluster: theirs)
         network.run(for: .seconds(1))
-        let here = Refusal.wrongCluster(
+        let here = GossipRejection.wrongCluster(
             mine: mine, theirs: theirs, from: TestNetwork.address(1))
-        let there = Refusal.wrongCluster(
+        let there = GossipRejection.wrongCluster(
             mine: theirs, theirs: mine, from: TestNetwork.address(0))
-        #expect(network.effects[0]?.contains(.refused(here)) == true)
-        #expect(network.effects[1]?.contains(.refused(there)) == true)
+        #expect(network.effects[0]?.contains(.rejected(here)) == true)
+        #expect(network.effects[1]?.contains(.rejected(there)) == true)
         network.run(for: .seconds(10))
         // A question and a refusal per contact, six contacts or so.
         #expect(network.sent <= 16)
@@ -31,11 +31,11 @@ struct RefusalTests {
         var network = TestNetwork(seed: 2)
         network.form(3)
         for subject in [0, 1] {
-            let claim = Claim(
+            let claim = MembershipUpdate(
                 id: TestNetwork.id(subject), name: "node\(subject)",
                 address: TestNetwork.address(subject),
-                standing: Standing(
-                    bootEpoch: 1, incarnation: GossipLimit.incarnationLeap + 1, liveness: .dead))
+                state: MemberState(
+                    bootEpoch: 1, incarnation: GossipLimit.maxIncarnationJump + 1, liveness: .dead))
             network.tell(0, [claim], from: 2)
             #expect(network.liveness(of: subject, at: 0) == .alive)
         }
@@ -47,9 +47,9 @@ struct RefusalTests {
     func refutation(_ claimed: UInt64) {
         var network = TestNetwork(seed: 3)
         network.form(3)
-        let claim = Claim(
+        let claim = MembershipUpdate(
             id: TestNetwork.id(0), name: "node0", address: TestNetwork.address(0),
-            standing: Standing(bootEpoch: 1, incarnation: claimed, liveness: .suspect),
+            state: MemberState(bootEpoch: 1, incarnation: claimed, liveness: .suspect),
             accusers: [TestNetwork.id(2)])
         network.tell(0, [claim], from: 2)
         #expect(network.nodes[0]?.member(TestNetwork.id(0))?.incarnation == claimed + 1)
@@ -59,19 +59,19 @@ struct RefusalTests {
     @Test("the table is bounded: the dead make room, the live do not")
     func tableIsBounded() {
         var configuration = GossipConfiguration.lan
-        configuration.maximumMembers = 5
+        configuration.maxMembers = 5
         var network = TestNetwork(seed: 4, configuration: configuration)
         network.start(0, seeds: [])
-        func claim(_ index: Int, _ liveness: MemberStatus.Liveness) -> Claim {
-            Claim(
+        func claim(_ index: Int, _ liveness: MemberStatus.Liveness) -> MembershipUpdate {
+            MembershipUpdate(
                 id: TestNetwork.id(index), name: "n", address: TestNetwork.address(index),
-                standing: Standing(bootEpoch: 1, incarnation: 0, liveness: liveness))
+                state: MemberState(bootEpoch: 1, incarnation: 0, liveness: liveness))
         }
         network.tell(0, [claim(1, .dead), claim(2, .alive), claim(3, .alive)], from: 9)
         network.tell(0, [claim(4, .alive), claim(5, .alive), claim(6, .alive)], from: 9)
         let known = network.nodes[0]?.members.map(\.id).sorted()
         #expect(known == [0, 2, 3, 4, 5].map(TestNetwork.id).sorted())
-        let full = Refusal.tableFull(TestNetwork.id(6), from: TestNetwork.address(9))
-        #expect(network.effects[0]?.contains(.refused(full)) == true)
+        let full = GossipRejection.tableFull(TestNetwork.id(6), from: TestNetwork.address(9))
+        #expect(network.effects[0]?.contains(.rejected(full)) == true)
     }
 }

@@ -11,7 +11,7 @@ struct RestartTests {
         network.crash(1)
         if !isQuick { network.run(for: .seconds(30)) }
         network.forgetEvents()
-        var metadata = Metadata()
+        var metadata = MemberMetadata()
         metadata.respPort = 6380
         network.start(1, seeds: [0], bootEpoch: 2, metadata: metadata)
         let back = network.run(until: .seconds(5)) { network in
@@ -34,7 +34,7 @@ struct RestartTests {
         network.form(3)
         network.crash(1)
         for index in [0, 2] {
-            network.with(index) { $0.suspect(TestNetwork.id(1), now: $1, into: &$2) }
+            network.with(index) { $0.reportUnreachable(TestNetwork.id(1), now: $1, into: &$2) }
         }
         network.run(for: .milliseconds(100))
         network.forgetEvents()
@@ -87,7 +87,7 @@ struct RestartTests {
         network.start(3, seeds: [[0, 2], [2], [1]][seed % 3], bootEpoch: 2, identity: 1)
         network.run(for: .seconds(8))
         func refusal(_ index: Int) -> GossipEffect {
-            .refused(.duplicateID(TestNetwork.id(1), address: TestNetwork.address(index)))
+            .rejected(.duplicateID(TestNetwork.id(1), address: TestNetwork.address(index)))
         }
         #expect(network.effects[1]?.contains(refusal(3)) == true)
         #expect(network.effects[3]?.contains(refusal(1)) == true)
@@ -181,9 +181,9 @@ struct RestartTests {
     func unknownDead() {
         var network = TestNetwork(seed: 5)
         network.start(0, seeds: [])
-        let claim = Claim(
+        let claim = MembershipUpdate(
             id: TestNetwork.id(1), name: "node1", address: TestNetwork.address(1),
-            standing: Standing(bootEpoch: 1, incarnation: 100, liveness: .dead))
+            state: MemberState(bootEpoch: 1, incarnation: 100, liveness: .dead))
         network.tell(0, [claim], from: 9)
         #expect(network.liveness(of: 1, at: 0) == .dead)
         // The member itself is at incarnation 0 of the same life and has never heard of anybody.
@@ -220,9 +220,9 @@ extension TestNetwork {
     }
 
     /// Hands claims to a node as if `sender` had gossiped them.
-    mutating func tell(_ index: Int, _ claims: [Claim], from sender: Int) {
+    mutating func tell(_ index: Int, _ claims: [MembershipUpdate], from sender: Int) {
         let bytes = GossipEnvelope(cluster: "test")
-            .seal(encoded(.gossip, sender: sender, claims: claims))
+            .wrap(encoded(.gossip, sender: sender, claims: claims))
         with(index) { node, now, effects in
             node.receive(bytes, from: Self.address(sender), now: now, into: &effects)
         }

@@ -4,16 +4,16 @@ import Testing
 
 @Suite("Sealed datagrams and replays")
 struct SealingTests {
-    private static let envelope = GossipEnvelope(cluster: "garden", isSealed: true)
+    private static let envelope = GossipEnvelope(cluster: "garden", isEncrypted: true)
 
     @Test("a datagram to be sealed has its final size and leaves key, nonce and tag open (S6)")
     func layout() throws {
         for count in [0, 1, 1300] {
             let body = (0..<count).map { UInt8(truncatingIfNeeded: $0 + 1) }
-            let frame = Self.envelope.seal(body)
+            let frame = Self.envelope.wrap(body)
             #expect(frame.count == count + Self.envelope.overhead)
-            #expect(GossipEnvelope.format(of: frame[...]) == .sealed)
-            let layout = try #require(SealedLayout(frame))
+            #expect(GossipEnvelope.format(of: frame[...]) == .encrypted)
+            let layout = try #require(EncryptedDatagramLayout(frame))
             #expect(layout.cluster == "garden")
             #expect(layout.key == KeyID(rawValue: 0))
             #expect(layout.nonce == GossipNonce(0))
@@ -24,33 +24,36 @@ struct SealingTests {
 
     @Test("no prefix that lacks its tag and nothing else is a sealed datagram")
     func prefixes() {
-        let frame = Self.envelope.seal([1, 2, 3])
-        for count in 0..<frame.count - 3 { #expect(SealedLayout(Array(frame[..<count])) == nil) }
+        let frame = Self.envelope.wrap([1, 2, 3])
+        for count in 0..<frame.count - 3 {
+            #expect(EncryptedDatagramLayout(Array(frame[..<count])) == nil)
+        }
         #expect(
-            SealedLayout(GossipEnvelope(cluster: "garden").seal([UInt8](repeating: 1, count: 99)))
+            EncryptedDatagramLayout(
+                GossipEnvelope(cluster: "garden").wrap([UInt8](repeating: 1, count: 99)))
                 == nil)
         var long = frame
-        long[5] = UInt8(GossipLimit.clusterName + 1)
-        #expect(SealedLayout(long + long) == nil)
+        long[5] = UInt8(GossipLimit.maxClusterNameLength + 1)
+        #expect(EncryptedDatagramLayout(long + long) == nil)
     }
 
     @Test("a node in clear that gets a sealed datagram sees damage and never a body")
     func foreign() {
-        let frame = Self.envelope.seal([UInt8](repeating: 1, count: 99))
-        #expect(GossipEnvelope(cluster: "garden").open(frame[...]) == .damaged)
+        let frame = Self.envelope.wrap([UInt8](repeating: 1, count: 99))
+        #expect(GossipEnvelope(cluster: "garden").unwrap(frame[...]) == .corrupt)
     }
 
     @Test("a notice comes back as it went, and no other bytes are one")
     func notices() {
-        for reason in GossipNotice.Reason.allCases {
-            let notice = GossipNotice(cluster: "garden", reason: reason)
+        for reason in RejectionNotice.Reason.allCases {
+            let notice = RejectionNotice(cluster: "garden", reason: reason)
             let bytes = notice.encoded
-            #expect(GossipNotice(bytes[...]) == notice)
-            for count in bytes.indices { #expect(GossipNotice(bytes[..<count]) == nil) }
+            #expect(RejectionNotice(bytes[...]) == notice)
+            for count in bytes.indices { #expect(RejectionNotice(bytes[..<count]) == nil) }
             for index in bytes.indices {
                 var damaged = bytes
                 damaged[index] ^= 0x20
-                #expect(GossipNotice(damaged[...]) == nil)
+                #expect(RejectionNotice(damaged[...]) == nil)
             }
         }
     }
@@ -91,7 +94,7 @@ struct SealingTests {
     func lives() {
         var window = ReplayWindow(bootEpoch: 3, first: GossipNonce(1000))
         #expect(window.admit(bootEpoch: 4, GossipNonce(7)) == .fresh)
-        #expect(window.admit(bootEpoch: 3, GossipNonce(1001)) == .earlierLife)
+        #expect(window.admit(bootEpoch: 3, GossipNonce(1001)) == .previousBoot)
         #expect(window.admit(bootEpoch: 4, GossipNonce(7)) == .replayed)
         #expect(window.admit(bootEpoch: 4, GossipNonce(6)) == .fresh)
     }
@@ -99,8 +102,8 @@ struct SealingTests {
     @Test("senders are remembered up to a bound; who was silent for longest goes first (W6)")
     func bound() {
         var windows = ReplayGuard(capacity: 3)
-        func sender(_ number: UInt64) -> Identity {
-            Identity(id: NodeID(high: 0, low: number), bootEpoch: 1)
+        func sender(_ number: UInt64) -> MemberIdentity {
+            MemberIdentity(id: NodeID(high: 0, low: number), bootEpoch: 1)
         }
         for number in UInt64(1)...3 {
             #expect(windows.admit(sender(number), GossipNonce(1)) == .fresh)

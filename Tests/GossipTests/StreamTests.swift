@@ -16,7 +16,7 @@ struct StreamTests {
         network.connectStreams()
         network.run(for: .milliseconds(100))
         network.with(0) { node, _, effects in
-            node.openComparison(with: TestNetwork.id(1), into: &effects)
+            node.startSync(with: TestNetwork.id(1), into: &effects)
         }
         network.run(for: .milliseconds(100))
         let (one, other) = (network.nodes[0]!, network.nodes[1]!)
@@ -25,7 +25,7 @@ struct StreamTests {
         #expect(one.member(TestNetwork.id(10))?.incarnation == 3)
         #expect(other.member(TestNetwork.id(209)) != nil)
         // One lacked one and had two older ones; the other lacked one: not two hundred.
-        #expect(one.statistics.syncedClaims + other.statistics.syncedClaims <= 24)
+        #expect(one.statistics.syncedUpdates + other.statistics.syncedUpdates <= 24)
     }
 
     @Test("equal tables answer a comparison with nothing")
@@ -36,7 +36,7 @@ struct StreamTests {
         network.run(for: .seconds(20))
         let before = network.nodes[1]?.statistics.sent.counts[0]
         network.with(0) { node, _, effects in
-            node.openComparison(with: TestNetwork.id(1), into: &effects)
+            node.startSync(with: TestNetwork.id(1), into: &effects)
         }
         #expect(network.nodes[1]?.statistics.sent.counts[0] == before)
     }
@@ -47,8 +47,8 @@ struct StreamTests {
         network.form(3)
         network.connectStreams()
         var claim = Self.claim(2, incarnation: 0)
-        claim.standing.liveness = .dead
-        let bytes = StreamMessage.claims([claim], wanted: []).encoded()
+        claim.state.liveness = .dead
+        let bytes = GossipStreamMessage.updates([claim], wanted: []).encoded()
         network.with(0) { node, now, effects in
             #expect(
                 node.receive(
@@ -74,10 +74,10 @@ struct StreamTests {
         #expect(network.run(until: .seconds(4)) { $0.agree([0, 1, 2]) } != nil)
     }
 
-    static func claim(_ index: Int, incarnation: UInt64) -> Claim {
-        Claim(
+    static func claim(_ index: Int, incarnation: UInt64) -> MembershipUpdate {
+        MembershipUpdate(
             id: TestNetwork.id(index), name: "node\(index)", address: TestNetwork.address(index),
-            standing: Standing(bootEpoch: 1, incarnation: incarnation, liveness: .alive),
-            profile: Profile(version: 1, metadata: Metadata()))
+            state: MemberState(bootEpoch: 1, incarnation: incarnation, liveness: .alive),
+            versionedMetadata: VersionedMetadata(version: 1, metadata: MemberMetadata()))
     }
 }

@@ -9,8 +9,9 @@ struct SuspicionTests {
     func formula() {
         func seconds(_ confirmations: Int, _ wanted: Int) -> Double {
             let timeout = Suspicion.timeout(
-                confirmations: confirmations, wanted: wanted, shortest: .seconds(4),
-                longest: .seconds(24))
+                confirmations: confirmations, expectedConfirmations: wanted,
+                minTimeout: .seconds(4),
+                maxTimeout: .seconds(24))
             return Double(timeout.wholeMilliseconds) / 1000
         }
         #expect(seconds(0, 2) == 24)
@@ -27,7 +28,7 @@ struct SuspicionTests {
         "the shortest suspicion is four intervals times the decimal logarithm of the members",
         arguments: [(1, 4000), (3, 4000), (10, 4000), (100, 8000), (1000, 12000), (50, 6796)])
     func shortest(members: Int, milliseconds: Int64) {
-        let shortest = GossipConfiguration.lan.shortestSuspicion(members: members)
+        let shortest = GossipConfiguration.lan.minSuspicionTimeout(members: members)
         #expect(abs(shortest.wholeMilliseconds - milliseconds) <= 1)
     }
 
@@ -36,10 +37,10 @@ struct SuspicionTests {
         let suspicion = Suspicion(
             start: .start, accusers: [NodeID(high: 0, low: 1)], members: members,
             configuration: .lan)
-        let shortest = GossipConfiguration.lan.shortestSuspicion(members: members)
-        #expect(suspicion.deadline(witnesses: 0) == .start + shortest)
+        let shortest = GossipConfiguration.lan.minSuspicionTimeout(members: members)
+        #expect(suspicion.deadline(otherAliveCount: 0) == .start + shortest)
         if members > 2 {
-            #expect(suspicion.deadline(witnesses: members - 2) == .start + shortest * 6)
+            #expect(suspicion.deadline(otherAliveCount: members - 2) == .start + shortest * 6)
         }
     }
 
@@ -49,26 +50,26 @@ struct SuspicionTests {
             start: .start, accusers: [NodeID(high: 0, low: 1)], members: 3, configuration: .lan)
         let isRepeatNews = suspicion.confirm(by: NodeID(high: 0, low: 1))
         #expect(!isRepeatNews)
-        #expect(suspicion.deadline(witnesses: 1) == .start + .seconds(24))
+        #expect(suspicion.deadline(otherAliveCount: 1) == .start + .seconds(24))
         let isNews = suspicion.confirm(by: NodeID(high: 0, low: 2))
         #expect(isNews)
-        #expect(suspicion.deadline(witnesses: 1) == .start + .seconds(2))
-        #expect(suspicion.deadline(witnesses: 2) == .start + .seconds(4))
+        #expect(suspicion.deadline(otherAliveCount: 1) == .start + .seconds(2))
+        #expect(suspicion.deadline(otherAliveCount: 2) == .start + .seconds(4))
     }
 
     @Test(
         "one piece of news is sent 4·ceil(log10(n + 1)) times",
         arguments: [(1, 4), (9, 4), (10, 8), (99, 8), (100, 12), (999, 12), (1000, 16)])
     func transmissions(members: Int, count: Int) {
-        #expect(GossipConfiguration.lan.transmissions(members: members) == count)
+        #expect(GossipConfiguration.lan.retransmitLimit(members: members) == count)
     }
 
     @Test("the queue holds one entry per member and kind, and the least sent goes first")
     func dissemination() {
-        var queue = Dissemination()
+        var queue = DisseminationQueue()
         let ids = (0..<3).map { NodeID(high: 0, low: $0) }
         for _ in 0..<5 {
-            for id in ids { queue.enqueue(id, .standing) }
+            for id in ids { queue.enqueue(id, .state) }
         }
         #expect(queue.count == 3)
         var order: [NodeID] = []
@@ -83,7 +84,7 @@ struct SuspicionTests {
             return .taken
         }
         #expect(order == [ids[1], ids[0], ids[2]])
-        queue.enqueue(ids[0], .profile)
+        queue.enqueue(ids[0], .metadata)
         queue.send(limit: 3) { _ in .taken }
         #expect(queue.topics.map(\.id) == [ids[0], ids[1], ids[0]])
         for _ in 0..<2 { queue.send(limit: 3) { _ in .taken } }
@@ -92,12 +93,13 @@ struct SuspicionTests {
 
     @Test("of an origin's broadcasts of one kind only a newer one is admitted after another")
     func window() {
-        var window = BroadcastWindow()
+        var window = BroadcastDeduplicator()
         let other = BroadcastKind(rawValue: 2)!
         func admit(_ boot: UInt64, _ sequence: UInt64, _ kind: BroadcastKind = .topology) -> Bool {
             window.admit(
                 GossipBroadcast(
-                    origin: Identity(id: NodeID(high: 0, low: 1), bootEpoch: boot), kind: kind,
+                    origin: MemberIdentity(id: NodeID(high: 0, low: 1), bootEpoch: boot),
+                    kind: kind,
                     sequence: sequence, payload: []))
         }
         #expect(admit(1, 5) && !admit(1, 5) && !admit(1, 3) && admit(1, 6) && !admit(1, 0))
@@ -111,7 +113,7 @@ struct SuspicionTests {
         func add(_ low: UInt64, _ kind: BroadcastKind, _ sequence: UInt64) {
             queue.enqueue(
                 GossipBroadcast(
-                    origin: Identity(id: NodeID(high: 0, low: low), bootEpoch: 1), kind: kind,
+                    origin: MemberIdentity(id: NodeID(high: 0, low: low), bootEpoch: 1), kind: kind,
                     sequence: sequence, payload: []))
         }
         add(1, .topology, 1)

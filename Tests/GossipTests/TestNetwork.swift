@@ -65,15 +65,16 @@ struct TestNetwork {
 extension TestNetwork {
     mutating func start(
         _ index: Int, seeds: [Int], bootEpoch: UInt64 = 1, cluster: String = "test",
-        metadata: Metadata = Metadata(), identity: Int? = nil, remembered: [Claim] = []
+        metadata: MemberMetadata = MemberMetadata(), identity: Int? = nil,
+        remembered: [MembershipUpdate] = []
     ) {
         var node = Membership(
-            identity: Identity(id: Self.id(identity ?? index), bootEpoch: bootEpoch),
+            identity: MemberIdentity(id: Self.id(identity ?? index), bootEpoch: bootEpoch),
             name: "node\(index)", address: Self.address(index), cluster: cluster,
             metadata: metadata, configuration: configuration,
             seeds: seeds.map(Self.address) + names.keys.sorted().map { Address(host: $0, port: 1) },
             seed: dice.next())
-        node.remember(remembered, now: now)
+        node.restoreMembers(remembered, now: now)
         nodes[index] = node
         backlog[index] = nil
         with(index) { $0.start(now: $1, into: &$2) }

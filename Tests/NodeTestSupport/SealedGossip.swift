@@ -21,12 +21,12 @@ final class SealedNode {
         return key
     }
 
-    static func content(_ keys: [UInt8], primary: UInt8, version: UInt64 = 0) -> KeyringContent {
+    static func content(_ keys: [UInt8], primary: UInt8, version: UInt64 = 0) -> KeyringMaterial {
         let keys = keys.map(key)
         guard
             let ring = Keyring(
                 number: version, keys: keys.map(\.id), primary: key(primary).id),
-            let content = KeyringContent(ring, keys)
+            let content = KeyringMaterial(ring, keys)
         else { preconditionFailure("a ring that cannot be") }
         return content
     }
@@ -64,11 +64,11 @@ final class SealedNode {
             for effect in effects {
                 switch effect {
                 case .datagram(let bytes, _):
-                    let isToSeal = GossipEnvelope.format(of: bytes[...]) == .sealed
-                    sent.append(isToSeal ? vault.seal(bytes) : bytes)
+                    let isToSeal = GossipEnvelope.format(of: bytes[...]) == .encrypted
+                    sent.append(isToSeal ? vault.encrypt(bytes) : bytes)
                 case .log(let event): logged.append(event)
                 case .keyring(let effect):
-                    if let event = vault.carryOut(effect) {
+                    if let event = vault.perform(effect) {
                         test.node.handle(.keyring(event), at: test.now)
                     }
                 default: break
@@ -84,8 +84,10 @@ final class SealedNode {
 
     func forgetLog() { logged = [] }
 
-    func count(of refusal: SealRefusal) -> UInt64 { test.node.gossipGuard.count(of: refusal) }
-    var opened: UInt64 { test.node.gossipGuard.opened }
+    func count(of refusal: DatagramRejection) -> UInt64 {
+        test.node.gossipFilter.count(of: refusal)
+    }
+    var opened: UInt64 { test.node.gossipFilter.decrypted }
     var received: Int { test.node.gossip.statistics.received.total.packets }
 }
 
@@ -116,12 +118,13 @@ struct Stranger {
     }
 
     func sealed(_ message: GossipMessage, padding: Int = 0) -> [UInt8] {
-        vault.seal(
-            GossipEnvelope(cluster: cluster, isSealed: true).seal(body(message, padding: padding)))
+        vault.encrypt(
+            GossipEnvelope(cluster: cluster, isEncrypted: true).wrap(
+                body(message, padding: padding)))
     }
 
     func inClear(_ message: GossipMessage, padding: Int = 0) -> [UInt8] {
-        GossipEnvelope(cluster: cluster).seal(body(message, padding: padding))
+        GossipEnvelope(cluster: cluster).wrap(body(message, padding: padding))
     }
 
     var ping: [UInt8] { sealed(Self.question) }

@@ -48,9 +48,9 @@ final class SearchBench {
 
     /// Ten looks pass; at most one segment begins to be indexed.
     func look() {
-        for _ in 0..<10 { store.lookAtSegments() }
+        for _ in 0..<10 { store.tickIndexing() }
         if let order = store.nextToIndex() {
-            tasks.append(IndexTask(order: order, unitSize: unitSize))
+            tasks.append(IndexTask(order: order, blockSize: unitSize))
         }
     }
 
@@ -63,9 +63,9 @@ final class SearchBench {
 
     /// Indexes everything that gets an index at all.
     func indexAll() {
-        for _ in 0..<11 { store.lookAtSegments() }
+        for _ in 0..<11 { store.tickIndexing() }
         while let order = store.nextToIndex() {
-            tasks.append(IndexTask(order: order, unitSize: unitSize))
+            tasks.append(IndexTask(order: order, blockSize: unitSize))
             finishOne()
         }
     }
@@ -78,7 +78,7 @@ final class SearchBench {
     static func run(
         _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
         partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
-    ) throws -> (hits: [DocumentHit], work: SearchWork) {
+    ) throws -> (hits: [DocumentHit], work: SearchStats) {
         let (hits, last) = try report(query, snapshot, partitions: partitions, after: after)
         return (hits, last.work)
     }
@@ -88,16 +88,16 @@ final class SearchBench {
         _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
         partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
     ) throws -> (hits: [DocumentHit], last: SearchReport) {
-        var search = try Search(
+        var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: partitions, after: after,
-                time: WallTime(milliseconds: 1), snapshot: snapshot, budget: .seconds(60),
-                mostBytes: query.maxBytes))
+                time: WallTime(milliseconds: 1), snapshot: snapshot, timeout: .seconds(60),
+                maxBytes: query.maxBytes))
         var hits: [DocumentHit] = []
         while true {
-            let report = search.report(isOver: { false }, isSliceOver: { false })
+            let report = search.report(shouldStop: { false }, shouldYield: { false })
             hits += report.hits
-            if report.state.isLast { return (hits, report) }
+            if report.state.isFinal { return (hits, report) }
         }
     }
 

@@ -13,7 +13,7 @@ final class TestHTTP {
 
     init(_ test: TestNode) { self.test = test }
 
-    var isOver: Bool { session.isOver }
+    var isOver: Bool { session.isClosing }
     var isStreaming: Bool { session.isStreaming }
     /// Bytes that the client has not taken.
     var waiting: Int { output.count }

@@ -8,11 +8,11 @@ import GrepvineTransport
 
 /// One node without a world: time moves by hand, and what it wants lies in `node.effects`.
 final class TestNode {
-    let commandLog = CommandLog()
+    let commandLog = CommandStats()
     var node: Node
-    private(set) var now: Moment
+    private(set) var now: EventTime
     /// Those that the node has begun, and how many it has cancelled.
-    private var searches = SearchRuns()
+    private var searches = SearchScheduler()
     private(set) var cancelledSearches = 0
 
     /// When tests begin: well behind 0, so that times before it exist, too.
@@ -26,7 +26,7 @@ final class TestNode {
         configuration.name = "n\(id.high)"
         configuration.scriptEngine = .lua
         configure(&configuration)
-        now = Moment(instant: Instant(nanoseconds: 1_000_000_000), wall: Self.start)
+        now = EventTime(instant: Instant(nanoseconds: 1_000_000_000), wall: Self.start)
         node = Node(
             configuration: configuration,
             state: PersistentState(id: id, bootEpoch: 7), seed: 42, now: now)
@@ -34,7 +34,7 @@ final class TestNode {
 
     /// Has a part of the node do something with its context, and the others what follows from it.
     func change<Result>(_ body: (inout Node) -> Result) -> Result {
-        defer { node.passOn() }
+        defer { node.dispatchEvents() }
         return body(&node)
     }
 
@@ -50,23 +50,23 @@ final class TestNode {
     }
 
     private func move(_ step: Duration) {
-        now = Moment(instant: now.instant + step, wall: now.wall + step)
+        now = EventTime(instant: now.instant + step, wall: now.wall + step)
         node.handle(.wake, at: now)
     }
 
     // `#expect` wants to copy what it looks at, and a node cannot be copied.
     var topology: Topology? { node.topology }
-    var unreadiness: String? { node.unreadiness }
+    var unreadiness: String? { node.notReadyReason }
     var metrics: NodeMetrics { node.metrics }
     var members: [MemberStatus] { node.members() }
     var effects: [Effect] { node.effects }
-    var hasOpenGreps: Bool { !node.greps.streams.isEmpty || !node.greps.own.isEmpty }
+    var hasOpenGreps: Bool { !node.greps.streams.isEmpty || !node.greps.localSearches.isEmpty }
 
     /// What the search thread does with an effect, at once; false for effects of other kinds.
     func search(_ effect: Effect) -> Bool {
         switch effect {
-        case .search(let task): searches.open(task, now: now.instant)
-        case .searchNext(let id): searches.next(id)
+        case .search(let task): searches.submit(task, now: now.instant)
+        case .searchNext(let id): searches.requestBatch(id)
         case .searchCancel(let id):
             guard let report = searches.cancel(id) else { return true }
             cancelledSearches += 1
@@ -93,13 +93,14 @@ final class TestNode {
 
     /// Another member tells it the time.
     func learnTime() {
-        node.context.time.learn(
-            ClusterTime.Reading(wall: now.wall, believed: now.wall), of: NodeID(high: 2, low: 1),
-            asked: now.instant, at: now.instant)
+        node.context.time.recordReading(
+            ClusterTime.ClockReading(wall: now.wall, clusterTime: now.wall),
+            of: NodeID(high: 2, low: 1),
+            sentAt: now.instant, at: now.instant)
     }
 
     /// The wall clock is set, as an operator may do.
-    func setWall(_ time: WallTime) { now = Moment(instant: now.instant, wall: time) }
+    func setWall(_ time: WallTime) { now = EventTime(instant: now.instant, wall: time) }
 }
 
 /// A Redis client's connection to a test node.
@@ -113,7 +114,7 @@ final class TestFace {
         self.test = test
         session = RedisConnection(
             id: id, address: "test", limits: test.node.configuration.limits,
-            log: test.commandLog, now: test.now)
+            commandStats: test.commandLog, now: test.now)
     }
 
     /// Hands bytes over, and gives back what is answered at once.
@@ -150,12 +151,12 @@ final class TestFace {
     }
 
     private func deliver() {
-        while !test.node.context.isSettled {
+        while !test.node.context.isDrained {
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects { carryOut(effect) }
-            var replies = PlainReplies()
-            swap(&replies, &test.node.context.replies.plain)
+            var replies = FastPathReplies()
+            swap(&replies, &test.node.context.replies.fastPath)
             for reply in replies.replies {
                 session.deliver(reply, of: replies, node: &test.node, output: &output)
             }
@@ -170,13 +171,13 @@ final class TestFace {
             session.deliver(page, id.number, node: &test.node, output: &output)
         case .message(let message, let client) where client == session.id:
             session.deliver(message, output: &output)
-        case .line(let line, _): lines.append(String(decoding: line, as: UTF8.self))
-        case .names(let pattern, let id):
-            session.find(pattern, for: id.number, node: &test.node)
-        case .clients(let filter, let id):
+        case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))
+        case .listKeys(let pattern, let id):
+            session.scanKeys(pattern, for: id.number, node: &test.node)
+        case .listClients(let filter, let id):
             let line =
                 filter.accepts(session.id, "test")
-                ? session.summary(test.node.publishing.subscriptions, now: test.now.instant) : ""
+                ? session.clientListLine(test.node.pubSub.subscriptions, now: test.now.instant) : ""
             session.deliver(line, id.number, node: &test.node, output: &output)
         default: _ = test.search(effect)
         }

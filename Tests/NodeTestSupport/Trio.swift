@@ -32,10 +32,10 @@ final class Trio {
                 ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
             test.node.context.isSoleOwner = false
             test.node.context.updatePeers()
-            test.node.replica.remember(after: HybridClock(rawValue: 0))
+            test.node.replica.startHistory(after: HybridClock(rawValue: 0))
             for id in Self.ids where id != test.node.id {
                 test.node.handle(
-                    .linkUp(id, protocolVersion: ProtocolVersion.sendsValues), at: test.now)
+                    .linkUp(id, protocolVersion: ProtocolVersion.batchedValueReads), at: test.now)
             }
             test.learnTime()
         }
@@ -43,8 +43,8 @@ final class Trio {
     }
 
     /// Frames go to and fro until there are none. Returns how many there were of each kind.
-    func exchange() -> [PeerKind: Int] {
-        var counts: [PeerKind: Int] = [:]
+    func exchange() -> [PeerMessageKind: Int] {
+        var counts: [PeerMessageKind: Int] = [:]
         var hasMoved = true
         while hasMoved {
             hasMoved = false
@@ -67,12 +67,14 @@ final class Trio {
 
     private func deliver(
         _ frames: [UInt8], from sender: NodeID, to test: TestNode
-    ) -> [PeerKind: Int] {
-        var counts: [PeerKind: Int] = [:]
+    ) -> [PeerMessageKind: Int] {
+        var counts: [PeerMessageKind: Int] = [:]
         frames.withUnsafeBytes { bytes in
             var rest = bytes
             while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
-                if let kind = PeerKind(rawValue: header.kind) { counts[kind, default: 0] += 1 }
+                if let kind = PeerMessageKind(rawValue: header.kind) {
+                    counts[kind, default: 0] += 1
+                }
                 test.node.handle(.frame(header, body: body, from: sender), at: test.now)
                 rest = UnsafeRawBufferPointer(rebasing: rest[length...])
             }
@@ -81,9 +83,9 @@ final class Trio {
     }
 
     /// Sends commands at once, and gives back all replies.
-    func call(_ commands: [[String]]) -> (reply: String, frames: [PeerKind: Int]) {
+    func call(_ commands: [[String]]) -> (reply: String, frames: [PeerMessageKind: Int]) {
         var reply = face.send(commands.flatMap { TestFace.command($0) })
-        var frames: [PeerKind: Int] = [:]
+        var frames: [PeerMessageKind: Int] = [:]
         // What one command began may let others begin.
         for _ in 0..<4 {
             frames.merge(exchange(), uniquingKeysWith: +)

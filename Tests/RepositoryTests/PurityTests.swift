@@ -47,7 +47,7 @@ struct PurityTests {
     func coversTheNode() {
         #expect(Purity.covers("Sources/Engine/Node.swift"))
         #expect(Purity.covers("Sources/Frontends/RPC/RPCSession.swift"))
-        #expect(!Purity.covers("Sources/Server/Server.swift"))
+        #expect(!Purity.covers("Sources/Server/GrepvineServer.swift"))
         #expect(!Purity.covers("Sources/Transport/Frame.swift"))
     }
 }

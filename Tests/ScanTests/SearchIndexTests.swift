@@ -45,10 +45,12 @@ struct SearchIndexTests {
         query.options.ignoresCase = Bool.random(using: &random)
         query.options.wholeWords = Int.random(in: 0..<6, using: &random) == 0
         query.options.inverted = Int.random(in: 0..<8, using: &random) == 0
-        query.output = [.lines, .lines, .counts, .keys].randomElement(using: &random) ?? .lines
+        query.output = [.lines, .lines, .lineCounts, .keys].randomElement(using: &random) ?? .lines
         if Int.random(in: 0..<5, using: &random) == 0 { query.limitPerDocument = 2 }
         if Int.random(in: 0..<5, using: &random) == 0 { query.keyPrefix = Array("foo/".utf8) }
-        if Int.random(in: 0..<3, using: &random) == 0 { (query.before, query.after) = (1, 2) }
+        if Int.random(in: 0..<3, using: &random) == 0 {
+            (query.contextBefore, query.contextAfter) = (1, 2)
+        }
         return query
     }
 
@@ -132,7 +134,7 @@ struct SearchIndexTests {
         bench.set("k2000/x", Array("word1 is here, too".utf8))
         let snapshot = bench.snapshot(withIndex: true)
         for (pattern, limit) in [("word1", 10), ("w.rd[17]", 3), ("word499", 500), ("w?x", 40)] {
-            for output in [GrepQuery.Output.lines, .counts, .keys] {
+            for output in [GrepQuery.Output.lines, .lineCounts, .keys] {
                 var query = GrepQuery(pattern)
                 query.output = output
                 let all = try SearchBench.run(query, snapshot).hits
@@ -168,7 +170,7 @@ struct SearchIndexTests {
         #expect(found.work.skippedBytes > 900_000)
         let none = try SearchBench.run(GrepQuery("nowhere"), bench.snapshot(withIndex: true))
         #expect(none.hits == [])
-        #expect(none.work.candidates == 0)
+        #expect(none.work.candidateBlocks == 0)
         let scan = try SearchBench.run(GrepQuery("w..d"), bench.snapshot(withIndex: true))
         #expect(scan.work.skippedBytes == 0)
         #expect(scan.hits.count == 3000)

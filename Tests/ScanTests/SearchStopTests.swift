@@ -20,24 +20,24 @@ struct SearchStopTests {
 
     private struct Outcome {
         var hits: [DocumentHit] = []
-        var state = SearchState.goesOn
+        var state = SearchState.inProgress
         var asked = 0
     }
 
     /// Searches until it is asked for the nth time whether that is enough.
     private func run(_ query: GrepQuery, stopAt most: Int = .max) throws -> Outcome {
-        var search = try Search(
+        var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all), after: nil,
-                time: WallTime(milliseconds: 1), snapshot: Self.snapshot, budget: .seconds(60),
-                mostBytes: nil))
+                time: WallTime(milliseconds: 1), snapshot: Self.snapshot, timeout: .seconds(60),
+                maxBytes: nil))
         var outcome = Outcome()
-        while !outcome.state.isLast {
+        while !outcome.state.isFinal {
             let report = search.report(
-                isOver: {
+                shouldStop: {
                     outcome.asked += 1
                     return outcome.asked >= most
-                }, isSliceOver: { false })
+                }, shouldYield: { false })
             outcome.hits += report.hits
             outcome.state = report.state
         }
@@ -46,19 +46,19 @@ struct SearchStopTests {
 
     @Test(
         "a search can end in the midst of a document, of which it then returns nothing",
-        arguments: [GrepQuery.Output.lines, .matchCounts, .counts])
+        arguments: [GrepQuery.Output.lines, .matchCounts, .lineCounts])
     func stops(_ output: GrepQuery.Output) throws {
         var query = GrepQuery("[a-q].{400}[A-Z]|yz \\d")
         query.output = output
         let whole = try run(query)
-        #expect(whole.state == .whole && whole.hits.count == 2)
+        #expect(whole.state == .complete && whole.hits.count == 2)
         let between = try run(GrepQuery("yz 7")).asked
         #expect(
             whole.asked > between + 4,
             "\(whole.asked), \(between): no more often than between documents")
         for most in stride(from: 1, through: whole.asked, by: max(1, whole.asked / 4)) {
             let part = try run(query, stopAt: most)
-            #expect(part.state == .deadline, "\(most) of \(whole.asked)")
+            #expect(part.state == .timedOut, "\(most) of \(whole.asked)")
             #expect(part.asked <= most + 8)
             #expect(whole.hits.starts(with: part.hits))
         }

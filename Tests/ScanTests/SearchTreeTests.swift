@@ -87,7 +87,7 @@ struct SearchTreeTests {
         var narrowed = 0
         for (number, query) in queries.enumerated() {
             var query = query
-            query.output = [.counts, .lines, .keys][number % 3]
+            query.output = [.lineCounts, .lines, .keys][number % 3]
             let with = try SearchBench.run(query, indexed)
             let without = try SearchBench.run(query, plain)
             #expect(with.hits == without.hits, "\(query)")

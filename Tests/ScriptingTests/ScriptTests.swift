@@ -20,7 +20,7 @@ struct ScriptTests {
             """
         _ = face.call("SET", "lock", "me")
         #expect(face.call("EVAL", text, "1", "lock", "you") == ":0\r\n")
-        let name = SHA1.digits(of: Array(text.utf8))
+        let name = SHA1.hexDigest(of: Array(text.utf8))
         #expect(face.call("EVALSHA", name, "1", "lock", "me") == ":1\r\n")
         #expect(face.call("GET", "lock") == "$-1\r\n")
         #expect(face.call("SCRIPT", "EXISTS", name, "x") == "*2\r\n:1\r\n:0\r\n")

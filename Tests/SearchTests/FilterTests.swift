@@ -118,7 +118,7 @@ struct FilterTests {
 
     @Test("no more than sixteen paths are joined")
     func manyPaths() throws {
-        let paths = [String](repeating: "$", count: JSONFilter.mostPaths)
+        let paths = [String](repeating: "$", count: JSONFilter.maxPaths)
         _ = try JSONFilter(paths.joined(separator: "&&"))
         #expect(throws: PatternError.self) {
             try JSONFilter((paths + ["$"]).joined(separator: "&&"))

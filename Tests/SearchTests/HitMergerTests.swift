@@ -19,14 +19,14 @@ struct HitMergerTests {
     @Test("nothing comes out while a source may bring something earlier")
     func waits() {
         var merger = HitMerger(sources: 2)
-        #expect(merger.wants == [0, 1])
+        #expect(merger.drainedSources == [0, 1])
         merger.append([hit("b"), hit("d")], from: 0)
-        #expect(merger.wants == [1])
+        #expect(merger.drainedSources == [1])
         #expect(merger.next() == nil)
         merger.append([hit("a"), hit("c")], from: 1)
         #expect(drain(&merger) == ["a", "b", "c"])
-        #expect(merger.wants == [1])
-        #expect(merger.buffered == 1)
+        #expect(merger.drainedSources == [1])
+        #expect(merger.bufferedCount == 1)
         merger.finish(1)
         #expect(drain(&merger) == ["d"])
         #expect(!merger.isFinished)
@@ -42,7 +42,7 @@ struct HitMergerTests {
         merger.append([hit("a", version: 3)], from: 1)
         merger.append([hit("a", version: 2)], from: 2)
         #expect(merger.next() == hit("a", version: 3))
-        #expect(merger.wants == [1, 2])
+        #expect(merger.drainedSources == [1, 2])
         for source in 0..<3 { merger.finish(source) }
         #expect(drain(&merger) == ["b"])
     }
@@ -71,12 +71,12 @@ struct HitMergerTests {
         var merger = HitMerger(sources: count)
         var keys: [String] = []
         while !merger.isFinished {
-            for source in merger.wants {
+            for source in merger.drainedSources {
                 let batch = streams[source].prefix(Int.random(in: 1...7, using: &random))
                 streams[source].removeFirst(batch.count)
                 merger.append(batch.map { hit(String($0)) }, from: source)
                 if streams[source].isEmpty { merger.finish(source) }
-                #expect(merger.buffered <= 7 * count)
+                #expect(merger.bufferedCount <= 7 * count)
             }
             keys += drain(&merger)
         }

@@ -55,7 +55,7 @@ struct HostilePatternTests {
         let lines = text.split(separator: 10).joined(separator: Array(" ".utf8))
         let oneLine = Array(lines)
         var query = GrepQuery(Self.heavy[index])
-        query.output = .counts
+        query.output = .lineCounts
         var matcher = try LineMatcher(query)
         for document in [text, oneLine, text] {
             _ = matcher.search(document.span.bytes, key: "k", version: .zero)
@@ -63,10 +63,10 @@ struct HostilePatternTests {
         let bytes = text.count * 2 + oneLine.count
         let work = matcher.work
         // Elements of states made, and scalars simulated, are all that costs per byte.
-        #expect(work.states.elements <= 1 << 23 + 64 * bytes, "\(work)")
-        #expect(work.states.states * 64 <= max(2 * bytes, 2100 * 64), "\(work)")
-        #expect(work.states.flushes <= LazyDFA.flushLimit)
-        #expect(work.states.bytes + work.simulatedScalars <= 4 * bytes, "\(work)")
+        #expect(work.dfa.nfaSteps <= 1 << 23 + 64 * bytes, "\(work)")
+        #expect(work.dfa.states * 64 <= max(2 * bytes, 2100 * 64), "\(work)")
+        #expect(work.dfa.flushes <= LazyDFA.flushLimit)
+        #expect(work.dfa.bytes + work.simulatedScalars <= 4 * bytes, "\(work)")
     }
 
     @Test("a pattern with too many states is given up and its answers stay the same")
@@ -85,7 +85,7 @@ struct HostilePatternTests {
         let found = matcher.found(in: document)
         #expect(matcher.work.hasGivenUp)
         #expect(matcher.work.simulatedScalars > 0)
-        var simulation = Simulation(try Automaton(try PatternParser.syntax(of: query)))
+        var simulation = BitParallelNFA(try GlushkovNFA(try PatternParser.syntax(of: query)))
         let expected = simulation.lines(of: document)
         #expect(found.map(\.number) == expected)
         #expect(!expected.isEmpty)
@@ -112,11 +112,11 @@ struct HostilePatternTests {
         let length = 150_000
         let text = Array(
             Array(repeatElement(Array(line.piece.utf8), count: length).joined())[..<length])
-        var finder = SpanFinder(
-            try Automaton(try PatternParser.syntax(of: GrepQuery(line.pattern))))
+        var finder = MatchSpanFinder(
+            try GlushkovNFA(try PatternParser.syntax(of: GrepQuery(line.pattern))))
         var asked = 0
-        var pace = Pace()
-        pace.isOver = {
+        var pace = CancellationPoller()
+        pace.shouldStop = {
             asked += 1
             return false
         }
@@ -124,7 +124,7 @@ struct HostilePatternTests {
             finder.spans(in: $0, from: 0, to: $0.count, &pace)
         }
         #expect(spans.count == line.matches)
-        #expect(asked * Pace.stride <= 40 * text.count)
+        #expect(asked * CancellationPoller.pollInterval <= 40 * text.count)
     }
 
     @Test(
@@ -135,10 +135,10 @@ struct HostilePatternTests {
         let letters = Array("abcdefghijklmnopqrstuvwxyz  \n".utf8)
         let text = (0..<1 << 20).map { _ in letters.randomElement(using: &random) ?? 97 }
         var query = GrepQuery(pattern)
-        query.output = output == "counts" ? .counts : output == "lines" ? .lines : .matchCounts
+        query.output = output == "counts" ? .lineCounts : output == "lines" ? .lines : .matchCounts
         var matcher = try LineMatcher(query)
         var asked = 0
-        matcher.isOver = {
+        matcher.shouldStop = {
             asked += 1
             return asked == 2
         }
@@ -147,7 +147,7 @@ struct HostilePatternTests {
         #expect(isStopped)
         #expect(asked == 2)
         // What comes next is whole again.
-        matcher.isOver = nil
+        matcher.shouldStop = nil
         let small = Array("xyz7 a\n".utf8)
         #expect(
             matcher.search(small.span.bytes, key: "k", version: .zero) != nil
@@ -157,7 +157,7 @@ struct HostilePatternTests {
     }
 }
 
-extension Simulation {
+extension BitParallelNFA {
     /// The numbers of matching lines.
     mutating func lines(of document: [UInt8]) -> [Int] {
         document.withUnsafeBytes { bytes in
@@ -166,7 +166,7 @@ extension Simulation {
             var number = 1
             while index < bytes.count {
                 let end = bytes.lineFeed(from: index, to: bytes.count)
-                var pace = Pace()
+                var pace = CancellationPoller()
                 if matches(bytes, from: index, to: end, &pace) { numbers.append(number) }
                 index = end + 1
                 number += 1
@@ -183,7 +183,7 @@ extension LazyDFA {
             var numbers: [Int] = []
             var index = 0
             while index < bytes.count {
-                var pace = Pace()
+                var pace = CancellationPoller()
                 switch firstMatch(in: bytes, from: index, to: bytes.count, &pace) {
                 case .none: return numbers
                 case .gaveUp: return nil
@@ -197,9 +197,9 @@ extension LazyDFA {
     }
 }
 
-extension SpanFinder {
+extension MatchSpanFinder {
     mutating func spans(in line: [UInt8]) -> [Range<Int>] {
-        var pace = Pace()
+        var pace = CancellationPoller()
         return line.withUnsafeBytes { spans(in: $0, from: 0, to: $0.count, &pace) }
     }
 }

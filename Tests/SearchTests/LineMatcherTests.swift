@@ -34,16 +34,16 @@ struct LineMatcherTests {
     @Test("context comes once, in order, and marked as context")
     func context() throws {
         let hit = try search("two|five") {
-            $0.before = 1
-            $0.after = 1
+            $0.contextBefore = 1
+            $0.contextAfter = 1
         }
         #expect(
             shape(hit) == [
                 "-1@0 one", "+2@4 two", "-3@8 three", "-4@14 four", "+5@19 five", "-6@24 six",
             ])
         let wide = try search("three|four") {
-            $0.before = 9
-            $0.after = 9
+            $0.contextBefore = 9
+            $0.contextAfter = 9
         }
         #expect(wide?.lines.map(\.number) == [1, 2, 3, 4, 5, 6, 7])
         #expect(wide?.lines.filter(\.isMatch).map(\.number) == [3, 4])
@@ -53,7 +53,7 @@ struct LineMatcherTests {
     @Test("the lines that do not match, with the others as context")
     func inverted() throws {
         #expect(shape(try search("e", "v")) == ["+2@4 two", "+4@14 four", "+6@24 six"])
-        let hit = try search("o", "v") { $0.after = 1 }
+        let hit = try search("o", "v") { $0.contextAfter = 1 }
         #expect(hit?.lines.map(\.number) == [3, 4, 5, 6, 7])
         #expect(hit?.lines.filter(\.isMatch).allSatisfy(\.matches.isEmpty) == true)
         // What surrounds them matches, and says where.
@@ -65,13 +65,13 @@ struct LineMatcherTests {
     func limits() throws {
         let hit = try search("e") {
             $0.limitPerDocument = 2
-            $0.after = 1
+            $0.contextAfter = 1
         }
         #expect(hit?.matchingLines == 2)
         #expect(shape(hit) == ["+1@0 one", "-2@4 two", "+3@8 three", "-4@14 four"])
         let past = try search("o") {
             $0.limitPerDocument = 1
-            $0.after = 2
+            $0.contextAfter = 2
         }
         #expect(past?.matchingLines == 1)
         #expect(shape(past) == ["+1@0 one", "+2@4 two", "-3@8 three"])
@@ -81,11 +81,11 @@ struct LineMatcherTests {
 
     @Test("counts and keys carry no lines")
     func counts() throws {
-        let counted = try search("e") { $0.output = .counts }
+        let counted = try search("e") { $0.output = .lineCounts }
         #expect(counted?.matchingLines == 4)
         #expect(counted?.lines.isEmpty == true)
         let limited = try search("e") {
-            $0.output = .counts
+            $0.output = .lineCounts
             $0.limitPerDocument = 3
             $0.limit = 1
         }

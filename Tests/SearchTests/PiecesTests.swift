@@ -23,12 +23,12 @@ struct PiecesTests {
     }
 
     private static func query(
-        _ binary: GrepQuery.Binary, _ random: inout SeededGenerator
+        _ binary: GrepQuery.BinaryMode, _ random: inout SeededGenerator
     ) -> GrepQuery {
         var query = GrepQuery("foo")
         query.binary = binary
-        query.before = Int.random(in: 0...2, using: &random)
-        query.after = Int.random(in: 0...2, using: &random)
+        query.contextBefore = Int.random(in: 0...2, using: &random)
+        query.contextAfter = Int.random(in: 0...2, using: &random)
         query.options.inverted = Int.random(in: 0..<4, using: &random) == 0
         if Int.random(in: 0..<4, using: &random) == 0 {
             query.limitPerDocument = Int.random(in: 1...3000, using: &random)
@@ -40,7 +40,7 @@ struct PiecesTests {
         "pieces joined are what is found in one go, whatever the document holds", arguments: 0..<8)
     func joined(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 31 &+ 7)
-        for binary in [GrepQuery.Binary.isText, .isSkipped, .isReported, .endsLines] {
+        for binary in [GrepQuery.BinaryMode.text, .skip, .report, .splitAtNUL] {
             let document = Self.document(&random)
             let query = Self.query(binary, &random)
             var matcher = try LineMatcher(query)
@@ -48,7 +48,7 @@ struct PiecesTests {
             var joined: DocumentHit?
             var ends = 0
             matcher.search(
-                document.span.bytes, key: "k", version: .zero, inPiecesOf: 20_000
+                document.span.bytes, key: "k", version: .zero, batchSize: 20_000
             ) { piece, isLast in
                 ends += isLast ? 1 : 0
                 joined = joined.map { $0.joined(with: piece) } ?? piece
@@ -66,9 +66,9 @@ struct PiecesTests {
         var largest = 0
         var passed = 0
         matcher.search(
-            document.span.bytes, key: "k", version: .zero, inPiecesOf: 10_000,
-            passing: { passed = $0 },
-            taking: { piece, _ in
+            document.span.bytes, key: "k", version: .zero, batchSize: 10_000,
+            onProgress: { passed = $0 },
+            onBatch: { piece, _ in
                 largest = max(largest, piece.lines.count)
                 return passed < 500_000
             })

@@ -3,13 +3,13 @@
 /// The matches of a line as a backtracking engine finds them: from each place on it tries one way
 /// after the other. Slow, and short enough to be seen to be right.
 struct PlainSpans {
-    private let automaton: Automaton
+    private let automaton: GlushkovNFA
     private let classes: ScalarClasses
     private var line: [UInt8] = []
     /// Places from which a position was seen to lead nowhere.
     private var dead: Set<[Int]> = []
 
-    init(_ automaton: Automaton) {
+    init(_ automaton: GlushkovNFA) {
         self.automaton = automaton
         classes = ScalarClasses(automaton)
     }
@@ -20,7 +20,9 @@ struct PlainSpans {
         var spans: [Range<Int>] = []
         var index = 0
         while index <= line.count {
-            guard let end = end(of: automaton.entries[side(before: index).rawValue][...], at: index)
+            guard
+                let end = end(
+                    of: automaton.startTransitions[side(before: index).rawValue][...], at: index)
             else {
                 index += max(1, unit(at: index).length)
                 continue
@@ -33,19 +35,19 @@ struct PlainSpans {
         return spans
     }
 
-    private func unit(at index: Int) -> ScalarClasses.Unit {
-        line.withUnsafeBytes { classes.unit(in: $0, at: index, end: line.count) }
+    private func unit(at index: Int) -> ScalarClasses.ClassifiedScalar {
+        line.withUnsafeBytes { classes.classify(in: $0, at: index, end: line.count) }
     }
 
-    private func side(before index: Int) -> Side {
-        line.withUnsafeBytes { classes.unit(in: $0, endingAt: index, start: 0).side }
+    private func side(before index: Int) -> CharacterKind {
+        line.withUnsafeBytes { classes.classify(in: $0, endingAt: index, start: 0).kind }
     }
 
-    private mutating func end(of steps: ArraySlice<Automaton.Step>, at index: Int) -> Int? {
+    private mutating func end(of steps: ArraySlice<GlushkovNFA.Transition>, at index: Int) -> Int? {
         let unit = unit(at: index)
         for step in steps {
-            if step.target == Automaton.Step.accept {
-                if step.sides.contains(unit.side) { return index }
+            if step.target == GlushkovNFA.Transition.accept {
+                if step.kinds.contains(unit.kind) { return index }
                 continue
             }
             let position = Int(step.target)
@@ -53,7 +55,7 @@ struct PlainSpans {
                 !dead.contains([position, index])
             else { continue }
             let next = index + unit.length
-            if let end = end(of: automaton.steps(after: position), at: next) { return end }
+            if let end = end(of: automaton.transitions(after: position), at: next) { return end }
             dead.insert([position, index])
         }
         return nil

@@ -18,8 +18,8 @@ struct RandomPatternTests {
 
     private func expectAgreement(_ pattern: String, _ documents: [[UInt8]]) throws {
         let query = GrepQuery(pattern)
-        let automaton = try Automaton(try PatternParser.syntax(of: query))
-        var simulation = Simulation(automaton)
+        let automaton = try GlushkovNFA(try PatternParser.syntax(of: query))
+        var simulation = BitParallelNFA(automaton)
         var states = try LazyDFA(automaton)
         var matcher = try LineMatcher(query)
         for document in documents {
@@ -39,8 +39,8 @@ struct RandomPatternTests {
         var random = SeededGenerator(seed: UInt64(seed) &* 613 &+ 5)
         for _ in 0..<25 {
             let pattern = RandomPattern.make(&random)
-            let automaton = try Automaton(try PatternParser.syntax(of: GrepQuery(pattern)))
-            var finder = SpanFinder(automaton)
+            let automaton = try GlushkovNFA(try PatternParser.syntax(of: GrepQuery(pattern)))
+            var finder = MatchSpanFinder(automaton)
             var plain = PlainSpans(automaton)
             let document = RandomPattern.document(&random, length: 400)
             for line in document.split(separator: 10).map(Array.init) {

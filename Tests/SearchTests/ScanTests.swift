@@ -14,13 +14,13 @@ struct ScanTests {
         ])
     func windows(_ pattern: String, _ hasScanner: Bool) throws {
         let syntax = try PatternParser.syntax(of: GrepQuery(pattern))
-        #expect((WindowScanner(RequiredWindow(syntax).best) != nil) == hasScanner)
+        #expect((ByteSequenceScanner(RequiredByteSequence(syntax).best) != nil) == hasScanner)
     }
 
     @Test("a window is found at every place of texts of every length near a block's")
     func everyPlace() throws {
         let syntax = try PatternParser.syntax(of: GrepQuery("[0-9]{3}-[0-9]{4}"))
-        let scanner = try #require(WindowScanner(RequiredWindow(syntax).best))
+        let scanner = try #require(ByteSequenceScanner(RequiredByteSequence(syntax).best))
         let wanted = Array("555-0199".utf8)
         for length in [8, 9, 15, 16, 17, 31, 32, 33, 47, 48, 64, 100] {
             for place in 0...length - wanted.count {
@@ -63,7 +63,7 @@ struct ScanTests {
         ])
     func wideWindows(_ pattern: String, _ match: String) throws {
         let syntax = try PatternParser.syntax(of: GrepQuery(pattern))
-        let scanner = try #require(WindowScanner(RequiredWindow(syntax).best))
+        let scanner = try #require(ByteSequenceScanner(RequiredByteSequence(syntax).best))
         let bytes = Array(match.utf8)
         for place in 0...50 {
             var text = [UInt8](repeating: 46, count: 80)
@@ -92,12 +92,12 @@ struct ScanTests {
             text.append(10)
         }
         let query = GrepQuery(pattern)
-        var simulation = Simulation(try Automaton(try PatternParser.syntax(of: query)))
+        var simulation = BitParallelNFA(try GlushkovNFA(try PatternParser.syntax(of: query)))
         let expected = simulation.lines(of: text)
         var matcher = try LineMatcher(query)
         #expect(matcher.found(in: text).map(\.number) == expected)
         var counting = query
-        counting.output = .counts
+        counting.output = .lineCounts
         var counter = try LineMatcher(counting)
         let counted = counter.search(text.span.bytes, key: "k", version: .zero)?.matchingLines ?? 0
         #expect(counted == expected.count)
@@ -127,7 +127,7 @@ struct ScanTests {
         let query = GrepQuery("[a-d][^h]{9}[e-h][a-d]{3}")
         var matcher = try LineMatcher(query)
         let found = matcher.found(in: text).map(\.number)
-        var simulation = Simulation(try Automaton(try PatternParser.syntax(of: query)))
+        var simulation = BitParallelNFA(try GlushkovNFA(try PatternParser.syntax(of: query)))
         #expect(found == simulation.lines(of: text))
         #expect(!found.isEmpty)
     }
@@ -160,8 +160,8 @@ struct ScanTests {
         ] {
             text[offset] = 0
             text.withUnsafeBytes { bytes in
-                #expect(BinaryWindow.firstNUL(in: bytes) == offset)
-                #expect(BinaryWindow(of: offset, in: bytes).start == start, "\(offset)")
+                #expect(BinaryCutoff.firstNUL(in: bytes) == offset)
+                #expect(BinaryCutoff(of: offset, in: bytes).searchedEnd == start, "\(offset)")
             }
             text[offset] = line[offset % 16]
         }

@@ -15,11 +15,11 @@ struct KeyVaultTests {
         -> [UInt8]
     {
         let key = SealedNode.key(1)
-        let change = KeyringChange(operation, base: node.vault.ring.version)
-        return KeyringLetter.seal(
-            KeyringOrder(change, adding: adding.map(SealedNode.key)).encoded, .change,
+        let change = KeyringChange(operation, expectedVersion: node.vault.ring.version)
+        return KeyringEnvelope.encrypt(
+            KeyringChangePayload(change, adding: adding.map(SealedNode.key)).encoded, .change,
             cluster: "grepvine", key: key, cipher: AuthenticatedCipher(key),
-            nonce: KeyringLetter.randomNonce())
+            nonce: KeyringEnvelope.randomNonce())
     }
 
     @Test("a lone node rotates its keys by sealed orders, and hears what each ring allows (S6)")
@@ -54,17 +54,17 @@ struct KeyVaultTests {
         for number in UInt8(10)..<30 {
             let key = SealedNode.key(1)
             let content = SealedNode.content([number], primary: number, version: 1)
-            let letter = KeyringLetter.seal(
+            let letter = KeyringEnvelope.encrypt(
                 content.encoded, .ring, cluster: "grepvine", key: key,
-                cipher: AuthenticatedCipher(key), nonce: KeyringLetter.randomNonce())
-            _ = vault.carryOut(.openOffer(letter, from: NodeID(high: 1, low: 1), request: 1))
+                cipher: AuthenticatedCipher(key), nonce: KeyringEnvelope.randomNonce())
+            _ = vault.perform(.decryptOffer(letter, from: NodeID(high: 1, low: 1), request: 1))
         }
         let (old, new) = (
             SealedNode.content([10], primary: 10), SealedNode.content([29], primary: 29)
         )
-        _ = vault.carryOut(.become(old.ring))
+        _ = vault.perform(.install(old.ring))
         #expect(vault.ring == SealedNode.content([1], primary: 1).ring)
-        _ = vault.carryOut(.become(new.ring))
+        _ = vault.perform(.install(new.ring))
         #expect(vault.content == new)
     }
 
@@ -94,7 +94,7 @@ struct KeyVaultTests {
             #expect(KeyringFile.decode(Array(bytes[..<index])) == nil)
         }
         try Data(bytes.dropLast()).write(to: URL(fileURLWithPath: file.path))
-        #expect(throws: StateError.self) { try file.read() }
+        #expect(throws: DataDirectoryError.self) { try file.read() }
     }
 
     @Test("a peer's message about its ring comes back as it went, and other bytes are none")

@@ -46,7 +46,7 @@ struct RecordFileTests {
             #expect(Self.hex(bytes[(16384 + 4)..<(16384 + 56)]) == Self.stored)
             let file = try #require(try RecordFile(path, isCold: true))
             let records = file.records
-            #expect(records.count == 1 && records.damaged.isEmpty && records.tail == 56)
+            #expect(records.count == 1 && records.corrupt.isEmpty && records.tail == 56)
             #expect(records.records.map(\.record) == [Self.record])
             let text = try String(contentsOfFile: directory + "/new/manifest", encoding: .utf8)
             #expect(

@@ -16,7 +16,7 @@ struct StateFileTests {
         }
         return PersistentState(
             id: members[0].id, bootEpoch: 99,
-            topology: Topology.forming(
+            topology: Topology.initial(
                 cluster: "c", clusterID: NodeID(high: 8, low: 9), members: members, replicas: 2))
     }()
 
@@ -39,7 +39,7 @@ struct StateFileTests {
         try Self.withDirectory { directory in
             var first: StateFile? = try StateFile(directory: directory, fsync: .off)
             try first?.write(Self.state)
-            let error = #expect(throws: StateError.self) {
+            let error = #expect(throws: DataDirectoryError.self) {
                 try StateFile(directory: directory, fsync: .off)
             }
             #expect(error?.description.contains("in use by another process") == true)
@@ -75,7 +75,7 @@ struct StateFileTests {
             let file = try StateFile(directory: directory, fsync: .off)
             for content in [[], Array(StateFile.encode(Self.state).dropLast(7))] {
                 try Data(content).write(to: URL(fileURLWithPath: directory + "/state"))
-                let error = #expect(throws: StateError.self) { try file.read() }
+                let error = #expect(throws: DataDirectoryError.self) { try file.read() }
                 #expect(error?.description.contains("/state is damaged; restore it") == true)
             }
         }

@@ -25,7 +25,7 @@ struct AbsenceScriptTests {
         }
         #expect(script.version(behind) == version)
         #expect(script.version(script.other) == nil, "it is no owner")
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
         #expect(script.simulator.checker.violations == [])
     }
 }

@@ -24,7 +24,7 @@ struct EvictionScriptTests {
         }
         #expect(script.simulator.checker.violations == [])
         #expect(script.version(script.owners[2]) == nil)
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
     }
 
     @Test("an owner that lost its memory learns what went with the rest (E1, R5)")
@@ -40,7 +40,7 @@ struct EvictionScriptTests {
         script.pass(10_000)
         #expect(script.simulator.checker.violations == [])
         #expect(script.version(script.owners[2]) == nil)
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
     }
 
     @Test("an owner that keeps it to itself shows the older value, and that is found (E1)")

@@ -25,7 +25,7 @@ struct FenceScriptTests {
         #expect(script.tombstones(script.owners[1]) == 1)
         #expect(script.keys(script.owners[2]) == 1)
         script.comeBack()
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
         for owner in script.owners {
             #expect(script.tombstones(owner) == 0 && script.keys(owner) == 0)
         }
@@ -71,7 +71,7 @@ struct FenceScriptTests {
         for owner in script.owners { #expect(script.keys(owner) == 0) }
         #expect(script.simulator.checker.succeeded == 3)
         #expect(script.simulator.checker.violations == [])
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
     }
 
     @Test("owners without fences take it, and that is found (T2)")
@@ -116,14 +116,14 @@ struct FenceScriptTests {
         #expect(script.hints(writer) == 0)
         guard bug == nil else {
             // No reader sees it, for the other owners know better, but the owners differ.
-            return #expect(script.simulator.difference() != nil)
+            return #expect(script.simulator.replicaDivergence() != nil)
         }
         script.pass(30_000)
         for key in keys {
             script.call(.get, key, at: script.owners[0])
             script.pass(50)
         }
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
         #expect(script.simulator.checker.succeeded == 3 * keys.count)
         #expect(script.simulator.checker.violations == [])
         #expect(script.fenced(missed) == UInt64(keys.count))
@@ -143,13 +143,13 @@ struct FenceScriptTests {
         script.pass(200)
         script.simulator.start(script.owners[2])
         script.pass(15_000)
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
         // It stands where they stand as soon as anything makes them compare.
         script.call(.set(value: [2], expiry: nil), at: script.other)
         script.pass(500)
         script.call(.delete, at: script.other)
         script.pass(10_000)
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
         let marks = script.owners.map { script.stablePoint($0) }
         #expect(Set(marks).count == 1 && marks[0].map { $0 > settled } == true)
         #expect(script.simulator.checker.violations == [])
@@ -188,7 +188,7 @@ extension KeyScript {
     }
 
     fileprivate func fenced(_ machine: Int) -> UInt64? {
-        simulator.machines[machine].process?.node.metrics.fences.fencedWrites
+        simulator.machines[machine].process?.node.metrics.tombstoneGC.rejectedWrites
     }
 
     fileprivate func stablePoint(_ machine: Int) -> HybridClock? {

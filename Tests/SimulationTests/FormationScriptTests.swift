@@ -9,7 +9,7 @@ struct FormationScriptTests {
     private static func simulator(_ nodes: Int, expecting expected: Int) -> Simulator {
         let simulator = Simulator(.scripted(nodes: nodes), options: SimulationOptions())
         for machine in simulator.machines {
-            machine.configuration.expected = expected
+            machine.configuration.expectedNodes = expected
             machine.configuration.seeds = simulator.addresses
         }
         return simulator
@@ -20,7 +20,7 @@ struct FormationScriptTests {
     }
 
     private static func members(_ simulator: Simulator, seenBy machine: Int) -> Int? {
-        guard simulator.machines[machine].isWhole else { return nil }
+        guard simulator.machines[machine].isRecovered else { return nil }
         return simulator.machines[machine].process?.node.topology?.members.count
     }
 
@@ -43,7 +43,7 @@ struct FormationScriptTests {
         for index in 0..<2 { #expect(Self.members(simulator, seenBy: index) == 2) }
         func call(_ kind: HistoryChecker.Kind, at machine: Int) {
             simulator.call(
-                .init(kind, "k", .quorum, namesVersion: false), of: simulator.calls.count % 3,
+                .init(kind, "k", .quorum, usesMinVersion: false), of: simulator.calls.count % 3,
                 at: simulator.machines[machine])
             Self.pass(1000, simulator)
         }
@@ -54,7 +54,7 @@ struct FormationScriptTests {
         // What the two held without it, it answers for now.
         simulator.crash(0)
         Self.pass(5000, simulator)
-        simulator.isFinal = true
+        simulator.isFinalPhase = true
         call(.get, at: 2)
         #expect(simulator.finalEntries["k"]??.value == [1])
         call(.set(value: [2], expiry: nil), at: 2)

@@ -18,8 +18,8 @@ struct GrepPagesTests {
     private static func query(_ dice: inout SeededGenerator) -> GrepQuery {
         var query = GrepQuery(
             ["needle", "hay|stack", "n", "[0-9]$", "barn 1"].randomElement(using: &dice)!)
-        query.output = [.lines, .lines, .counts, .keys].randomElement(using: &dice)!
-        if Bool.random(using: &dice) { (query.before, query.after) = (1, 2) }
+        query.output = [.lines, .lines, .lineCounts, .keys].randomElement(using: &dice)!
+        if Bool.random(using: &dice) { (query.contextBefore, query.contextAfter) = (1, 2) }
         if Int.random(in: 0..<4, using: &dice) == 0 { query.limitPerDocument = 3 }
         query.options.inverted = Int.random(in: 0..<4, using: &dice) == 0
         return query

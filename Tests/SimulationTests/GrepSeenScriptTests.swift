@@ -22,7 +22,7 @@ struct GrepSeenScriptTests {
     /// Every machine is asked at once; what each answers.
     private static func grep(
         _ script: KeyScript, _ machines: [Int], names: Bool = true
-    ) throws -> [Call.Grep] {
+    ) throws -> [ClientCall.Grep] {
         var query = GrepQuery("needle")
         let newest = try #require(script.version(script.owners[1]))
         if names { query.atLeast = [.init("k", newest)] }
@@ -36,7 +36,7 @@ struct GrepSeenScriptTests {
         }
     }
 
-    private static func text(_ grep: Call.Grep) -> String {
+    private static func text(_ grep: ClientCall.Grep) -> String {
         grep.hits.map { hit in
             "\(hit.key):" + hit.lines.map { String(decoding: $0.text, as: UTF8.self) }.joined()
         }.joined(separator: " ")
@@ -71,7 +71,7 @@ struct GrepSeenScriptTests {
 
     @Test("an owner that shows what it has got instead is found", arguments: [true, false])
     func planted(names: Bool) throws {
-        let script = try Self.script(bug: .blindSearches)
+        let script = try Self.script(bug: .staleSearches)
         script.simulator.endFaults()
         let greps = try Self.grep(script, [0, 1, 2, 3], names: names)
         #expect(greps.map(Self.text).contains("k:old needle"))

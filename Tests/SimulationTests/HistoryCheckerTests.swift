@@ -15,13 +15,13 @@ struct HistoryCheckerTests {
             namesVersion: Bool = false
         ) -> Int {
             time = time + .milliseconds(10)
-            return checker.begin(
-                .init(kind, key, level, namesVersion: namesVersion), at: time)
+            return checker.invoke(
+                .init(kind, key, level, usesMinVersion: namesVersion), at: time)
         }
 
         mutating func end(_ call: Int, _ outcome: HistoryChecker.Outcome) {
             time = time + .milliseconds(10)
-            checker.end(call, outcome, at: time)
+            checker.complete(call, outcome, at: time)
         }
 
         mutating func set(_ text: String, _ version: UInt64, _ level: Consistency = .quorum) {

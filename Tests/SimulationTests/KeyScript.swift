@@ -14,7 +14,7 @@ struct KeyScript {
 
     /// - Parameter configure: changes what the machine with this number is told.
     init(
-        _ plan: Plan, bug: NodeConfiguration.PlantedBug? = nil,
+        _ plan: SimulationPlan, bug: NodeConfiguration.PlantedBug? = nil,
         configure: (Int, inout NodeConfiguration) -> Void = { _, _ in }
     ) throws {
         var options = SimulationOptions()
@@ -44,7 +44,7 @@ struct KeyScript {
     ) {
         let client = simulator.calls.count % simulator.clients.count
         simulator.call(
-            .init(kind, key, level, namesVersion: namesVersion), of: client,
+            .init(kind, key, level, usesMinVersion: namesVersion), of: client,
             at: simulator.machines[machine])
     }
 

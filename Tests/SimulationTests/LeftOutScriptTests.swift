@@ -18,7 +18,7 @@ struct LeftOutScriptTests {
     /// a value that expires, and a new one is written.
     private static func script(hintMemory: Int? = nil) throws -> KeyScript {
         let script = try KeyScript(.scripted(nodes: 4, hintMemory: hintMemory)) {
-            $1.repair.mostTombstoneBytes = 0
+            $1.repair.maxTombstoneBytes = 0
         }
         for (number, key) in [deleted, replaced, kept].enumerated() {
             script.call(.set(value: [UInt8(number)], expiry: nil), key, at: script.other)
@@ -53,7 +53,7 @@ struct LeftOutScriptTests {
     }
 
     private static func expectTheSame(_ script: KeyScript) {
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
         #expect(script.simulator.checker.violations == [])
         for owner in script.owners {
             #expect(script.version(owner, deleted) == nil)
@@ -72,7 +72,7 @@ struct LeftOutScriptTests {
         Self.read(script, for: 6_000)
         script.pass(15_000)
         Self.expectTheSame(script)
-        #expect(script.node(script.owners[2]) { $0.metrics.fences.forgotten } ?? 0 > 0)
+        #expect(script.node(script.owners[2]) { $0.metrics.tombstoneGC.partitionResets } ?? 0 > 0)
         Self.read(script, for: 400)
         #expect(script.simulator.checker.violations == [])
     }
@@ -101,7 +101,7 @@ struct LeftOutScriptTests {
         #expect(script.node(script.owners[0]) { $0.store.statistics.tombstones } == 1)
         script.simulator.network.heal()
         script.pass(20_000)
-        #expect(script.simulator.unrest() == nil)
-        #expect(script.node(script.owners[2]) { $0.metrics.fences.forgotten } == 0)
+        #expect(script.simulator.quiescenceBlocker() == nil)
+        #expect(script.node(script.owners[2]) { $0.metrics.tombstoneGC.partitionResets } == 0)
     }
 }

@@ -26,17 +26,17 @@ struct MembershipTests {
 
     @Test("while some stall, Lifeguard keeps healthy nodes from being declared dead")
     func lifeguard() {
-        let rhythm = StallExperiment.Rhythm(
+        let rhythm = StallExperiment.StallPattern(
             stall: .milliseconds(8192), pause: .milliseconds(64))
-        func falsePositives(_ lifeguard: Lifeguard) -> Int {
+        func falsePositives(_ lifeguard: LifeguardFeatures) -> Int {
             StallExperiment.run(
-                nodes: 30, stalling: 3, rhythm: rhythm, lifeguard: lifeguard, length: .seconds(60),
+                nodes: 30, stalling: 3, pattern: rhythm, lifeguard: lifeguard, length: .seconds(60),
                 seed: 1
-            ).atHealthy
+            ).falsePositivesAtHealthy
         }
         let off = falsePositives([])
         #expect(off >= 50)
-        #expect(falsePositives(.whole) * 50 <= off)
+        #expect(falsePositives(.all) * 50 <= off)
     }
 
     @Test("halves that were apart have one view within 30 s of healing (S3)", arguments: 1...3)

@@ -61,7 +61,7 @@ struct NetworkTests {
     @Test("slow messages take up to the long delay")
     func slow() {
         var network = network {
-            $0.slowness = 1
+            $0.longDelayProbability = 1
             $0.longDelay = .seconds(1)
         }
         let delays = (0..<Self.tries).flatMap { _ in network.copies(from: 0, to: 1).map(\.delay) }

@@ -13,11 +13,11 @@ struct OperationScriptTests {
     private static func check(_ script: KeyScript, succeeded: Int) {
         for machine in 0..<4 { script.call(.get, at: machine) }
         script.pass(500)
-        script.simulator.checker.judgeValues()
+        script.simulator.checker.checkLinearizability()
         #expect(script.simulator.checker.violations == [])
         #expect(script.simulator.checker.succeeded == succeeded + 4)
         for machine in 0..<4 {
-            #expect(script.node(machine) { $0.pendingWork.operations } ?? 0 == 0)
+            #expect(script.node(machine) { $0.pendingWork.atomicCommands } ?? 0 == 0)
         }
     }
 
@@ -72,7 +72,7 @@ struct OperationScriptTests {
     private static func leader(_ script: KeyScript) throws -> Int {
         try #require(
             script.node(script.other) { node in
-                node.operations.leader(of: Partition(of: "k"), node.context, node.replica)
+                node.atomicCommands.proposer(of: Partition(of: "k"), node.context, node.replica)
             }.flatMap { id in script.simulator.machines.firstIndex { $0.id == id } })
     }
 
@@ -90,7 +90,7 @@ struct OperationScriptTests {
         #expect(script.simulator.checker.succeeded == 3)
         for machine in others { script.call(.get, at: machine) }
         script.pass(500)
-        script.simulator.checker.judgeValues()
+        script.simulator.checker.checkLinearizability()
         #expect(script.simulator.checker.violations == [])
         #expect(script.simulator.checker.succeeded == 6)
     }

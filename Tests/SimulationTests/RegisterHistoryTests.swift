@@ -71,6 +71,8 @@ struct RegisterHistoryTests {
                 history.end(number, effect, at: moment * 2)
             }
         }
-        #expect(history.firstUnexplained() == story.firstWrong.map(Self.number), "\(story.name)")
+        #expect(
+            history.firstNonlinearizableCall() == story.firstWrong.map(Self.number), "\(story.name)"
+        )
     }
 }

@@ -39,7 +39,7 @@ struct RepairScriptTests {
         #expect(script.simulator.checker.violations == [])
         #expect(script.simulator.checker.succeeded == 3)
         for owner in script.owners { #expect(script.version(owner) == nil) }
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
     }
 
     @Test("owners hear from a coordinator that is none of them who missed a write (H1)")
@@ -49,20 +49,20 @@ struct RepairScriptTests {
         script.cut(off: missed)
         script.call(.set(value: [1], expiry: nil), at: script.other)
         script.pass(10_000)
-        #expect(script.node(script.other) { $0.pendingWork.dirty } == 0)
+        #expect(script.node(script.other) { $0.pendingWork.dirtyPartitions } == 0)
         for owner in script.owners.prefix(2) {
-            #expect(script.node(owner) { $0.pendingWork.dirty } == 1)
+            #expect(script.node(owner) { $0.pendingWork.dirtyPartitions } == 1)
         }
         script.simulator.endFaults()
         script.pass(5_000)
         #expect(script.version(missed) != nil)
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
     }
 
     @Test("what an owner has no room for is not sent to it again and again")
     func fullOwner() throws {
         let script = try KeyScript(.scripted(nodes: 4)) { machine, configuration in
-            configuration.limits.memory = machine == 0 ? 512 << 10 : nil
+            configuration.limits.maxMemory = machine == 0 ? 512 << 10 : nil
         }
         try #require(script.owners.contains(0))
         for number in 0..<200 {
@@ -72,12 +72,14 @@ struct RepairScriptTests {
         }
         script.pass(60_000)
         func sent() -> UInt64 {
-            script.owners.reduce(0) { $0 + (script.node($1) { $0.metrics.repair.sentBytes } ?? 0) }
+            script.owners.reduce(0) {
+                $0 + (script.node($1) { $0.metrics.antiEntropy.sentBytes } ?? 0)
+            }
         }
         let before = sent()
         script.pass(120_000)
         // Each of two others tries once or twice more, with one page.
-        #expect(sent() - before <= 4 * UInt64(Repair.pageBytes))
+        #expect(sent() - before <= 4 * UInt64(AntiEntropy.pageBytes))
         #expect(script.simulator.checker.violations == [])
     }
 
@@ -125,12 +127,12 @@ struct RepairScriptTests {
         script.simulator.network.heal()
         script.cut(off: script.owners[1])
         script.simulator.drive(damaged) { node, _ in
-            node.repair.scrub(Partition(of: "k"), &node.context, &node.replica)
-            node.passOn()
+            node.antiEntropy.scrub(Partition(of: "k"), &node.context, &node.replica)
+            node.dispatchEvents()
         }
         script.pass(2_000)
         #expect(script.version(damaged) == nil)
-        #expect(script.node(damaged) { $0.replica.unsynced } == 1)
+        #expect(script.node(damaged) { $0.replica.recoveringCount } == 1)
         script.call(.get, at: missed)
         script.pass(9_000)
         #expect(script.simulator.checker.succeeded == 1, "no quorum is better than a wrong answer")
@@ -140,7 +142,7 @@ struct RepairScriptTests {
         script.pass(500)
         #expect(script.simulator.checker.succeeded == 2)
         #expect(script.simulator.checker.violations == [])
-        #expect(script.simulator.unrest() == nil)
+        #expect(script.simulator.quiescenceBlocker() == nil)
     }
 }
 

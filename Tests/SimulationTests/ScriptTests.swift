@@ -59,12 +59,12 @@ struct ScriptTests {
         simulator.call(
             .init(.get, "k", .quorum), of: 1, at: simulator.machines[owners[0]])
         pass(8_000)
-        #expect(simulator.checker.ended == 2)
+        #expect(simulator.checker.completed == 2)
         #expect(simulator.checker.violations == [])
         // And in the end everybody has it.
         simulator.endFaults()
         pass(15_000)
-        #expect(simulator.unrest() == nil)
+        #expect(simulator.quiescenceBlocker() == nil)
         simulator.call(
             .init(.get, "k", .quorum), of: 2, at: simulator.machines[owners[2]])
         pass(1_000)
@@ -101,10 +101,10 @@ struct ScriptTests {
             if left == 0 { taken = Int64(step) * 100 }
         }
         #expect(taken != nil, "the hint was not taken")
-        let repaired = simulator.machines[away].process.map { $0.node.metrics.repair.applied }
+        let repaired = simulator.machines[away].process.map { $0.node.metrics.antiEntropy.applied }
         #expect(repaired == 0, "nothing was left for comparing")
         pass(15_000)
-        #expect(simulator.unrest() == nil)
+        #expect(simulator.quiescenceBlocker() == nil)
         #expect(simulator.checker.violations == [])
     }
 

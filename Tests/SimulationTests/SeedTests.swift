@@ -10,7 +10,7 @@ struct SeedTests {
         let report = Simulation.run(seed: seed)
         #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
         #expect(report.succeeded > 20)
-        #expect(report.greps > 0 && report.wholeReads > 0)
+        #expect(report.greps > 0 && report.checkedGreps > 0)
     }
 
     @Test("with every seed that once broke one", arguments: Self.brokenOnce)
@@ -61,7 +61,7 @@ struct SeedTests {
     @Test("an operation that is simply done again when its leader was lost is found (C6)")
     func findsRepeatedOperations() {
         var options = SimulationOptions()
-        options.plantedBug = .repeatedOperations
+        options.plantedBug = .repeatedCommands
         let found = (1...200 as ClosedRange<UInt64>).first { seed in
             !Simulation.run(seed: seed, options: options).violations.isEmpty
         }
@@ -79,7 +79,7 @@ struct SeedTests {
     @Test("a program that its node leaves half written is found (C5)")
     func findsHalfPrograms() {
         var options = SimulationOptions()
-        options.plantedBug = .halfPrograms
+        options.plantedBug = .partialTransactions
         let found = stride(from: 6, to: 600, by: 6).first { seed in
             Simulation.run(seed: UInt64(seed), options: options).violations.contains {
                 $0.hasPrefix("ledger")
@@ -100,7 +100,7 @@ struct SeedTests {
     @Test("an answer that leaves before its record is written is found (D1)")
     func findsUnwrittenAnswers() {
         var options = SimulationOptions()
-        options.plantedBug = .unwrittenAnswers
+        options.plantedBug = .repliesBeforePersist
         let found = stride(from: 7, to: 200, by: 12).first { seed in
             !Simulation.run(seed: UInt64(seed), options: options).violations.isEmpty
         }
@@ -110,7 +110,7 @@ struct SeedTests {
     @Test("a search by an owner that is behind what was seen is found (G4)")
     func findsBlindSearches() {
         var options = SimulationOptions()
-        options.plantedBug = .blindSearches
+        options.plantedBug = .staleSearches
         let found = (1...100 as ClosedRange<UInt64>).first { seed in
             Simulation.run(seed: seed, options: options).violations.contains {
                 $0.contains("older than") || $0.contains("was certain")
@@ -124,13 +124,15 @@ struct SeedTests {
         #expect(Simulation.run(seed: 7).faults["value that went for room", default: 0] > 0)
     }
 
-    @Test("the faults of a plan really happen", arguments: Plan.Fault.allCases)
-    func faultsHappen(_ fault: Plan.Fault) throws {
+    @Test("the faults of a plan really happen", arguments: SimulationPlan.Fault.allCases)
+    func faultsHappen(_ fault: SimulationPlan.Fault) throws {
         let seed = try #require(
             (1...200 as ClosedRange<UInt64>).first { seed in
-                let plan = Plan(seed: seed)
+                let plan = SimulationPlan(seed: seed)
                 return plan.nodes > 2
-                    && plan.courses.contains { $0.fault == fault && $0.interval < .seconds(1) }
+                    && plan.faultSchedules.contains {
+                        $0.fault == fault && $0.interval < .seconds(1)
+                    }
             })
         #expect(Simulation.run(seed: seed).faults[fault.rawValue, default: 0] > 0)
     }

@@ -12,15 +12,15 @@ final class SimulatedDocuments {
     private let simulator: Simulator
 
     init(seed: UInt64, _ documents: [(String, [UInt8])]) throws {
-        simulator = Simulator(Plan(seed: seed), options: SimulationOptions())
-        simulator.areFaultsOn = false
+        simulator = Simulator(SimulationPlan(seed: seed), options: SimulationOptions())
+        simulator.areFaultsEnabled = false
         for machine in simulator.machines {
             machine.setClock(ahead: .zero)
             simulator.start(machine.index)
         }
         try wait("the cluster forms") {
-            self.simulator.unrest() == nil
-                && self.simulator.machines.allSatisfy { $0.process?.node.unreadiness == nil }
+            self.simulator.quiescenceBlocker() == nil
+                && self.simulator.machines.allSatisfy { $0.process?.node.notReadyReason == nil }
         }
         for (index, document) in documents.enumerated() {
             let machine = simulator.machines[index % 3]
@@ -96,7 +96,7 @@ final class SimulatedDocuments {
     func metrics(_ index: Int) -> NodeMetrics? { simulator.machines[index].process?.node.metrics }
 
     /// What went wrong besides.
-    var complaints: [String] { simulator.complaints }
+    var complaints: [String] { simulator.violations }
 
     /// `key:line:text`, sorted.
     func grep(_ pattern: String, at machine: Int) throws -> [String] {

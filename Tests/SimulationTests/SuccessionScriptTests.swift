@@ -11,7 +11,7 @@ struct SuccessionScriptTests {
 
     init() {
         simulator = Simulator(.scripted(nodes: 4), options: SimulationOptions())
-        for machine in simulator.machines { machine.configuration.expected = 3 }
+        for machine in simulator.machines { machine.configuration.expectedNodes = 3 }
         simulator.machines[3].configuration.replaces = "n2"
         for index in 0..<3 { simulator.start(index) }
         pass(5)
@@ -24,12 +24,12 @@ struct SuccessionScriptTests {
     private func call(_ kind: HistoryChecker.Kind, _ key: Key, at machine: Int) {
         let client = simulator.calls.count % simulator.clients.count
         simulator.call(
-            .init(kind, key, .quorum, namesVersion: false), of: client,
+            .init(kind, key, .quorum, usesMinVersion: false), of: client,
             at: simulator.machines[machine])
     }
 
     private func value(_ key: Key, at machine: Int) -> [UInt8]? {
-        simulator.isFinal = true
+        simulator.isFinalPhase = true
         call(.get, key, at: machine)
         pass(1)
         return simulator.finalEntries[key]??.value
@@ -37,12 +37,12 @@ struct SuccessionScriptTests {
 
     /// Who a machine is, once it holds all that it must.
     private func identity(of machine: Int) -> NodeID? {
-        guard simulator.machines[machine].isWhole else { return nil }
+        guard simulator.machines[machine].isRecovered else { return nil }
         return simulator.machines[machine].process?.node.id
     }
 
     private func waiting(_ machine: Int) -> String? {
-        simulator.machines[machine].process?.node.unreadiness
+        simulator.machines[machine].process?.node.notReadyReason
     }
 
     @Test("who names a dead member takes its place, is filled, and votes (S1, R5)")
@@ -65,14 +65,14 @@ struct SuccessionScriptTests {
         pass(10)
         simulator.start(2)
         pass(3)
-        let complaint = simulator.complaints.first
+        let complaint = simulator.violations.first
         #expect(complaint?.hasPrefix("n2 halted: ") == true)
         #expect(complaint?.contains("\(simulator.addresses[2])") == true)
         #expect(complaint?.contains("\(simulator.addresses[3])") == true)
         simulator.crash(2)
         pass(20)
         #expect(identity(of: 3) == simulator.machines[2].id)
-        #expect(simulator.complaints.allSatisfy { $0.hasPrefix("n2 ") })
+        #expect(simulator.violations.allSatisfy { $0.hasPrefix("n2 ") })
         #expect(simulator.checker.violations == [])
     }
 
@@ -117,17 +117,17 @@ struct SuccessionScriptTests {
         pass(1)
         // The first thing that it hears again is a client.
         simulator.network.heal()
-        for number in UInt8(3)...22 where simulator.complaints.isEmpty {
+        for number in UInt8(3)...22 where simulator.violations.isEmpty {
             call(.get, "k", at: 2)
             call(.set(value: [number], expiry: nil), "k", at: 2)
             simulator.run(until: simulator.now + 50_000_000)
         }
         pass(5)
-        #expect(simulator.complaints.first?.hasPrefix("n2 halted: ") == true)
+        #expect(simulator.violations.first?.hasPrefix("n2 halted: ") == true)
         simulator.crash(2)
         pass(10)
         #expect(identity(of: 3) == simulator.machines[2].id)
-        #expect(simulator.complaints.allSatisfy { $0.hasPrefix("n2 ") })
+        #expect(simulator.violations.allSatisfy { $0.hasPrefix("n2 ") })
         #expect(simulator.checker.violations == [])
     }
 }

@@ -20,7 +20,7 @@ struct WriteOnceScriptTests {
     private static func check(_ script: KeyScript) {
         for machine in 0..<4 { script.call(.get, at: machine) }
         script.pass(500)
-        script.simulator.checker.judgeValues()
+        script.simulator.checker.checkLinearizability()
         #expect(script.simulator.checker.violations == [])
     }
 
@@ -84,7 +84,7 @@ struct WriteOnceScriptTests {
         // It believes its clock, as if nobody had told it the time.
         machine.setClock(ahead: .seconds(3600))
         machine.process?.node.context.time = ClusterTime(
-            at: Moment(
+            at: EventTime(
                 instant: Instant(nanoseconds: script.simulator.now),
                 wall: script.simulator.wall + .seconds(3600)))
         machine.process?.node.context.isSoleOwner = true

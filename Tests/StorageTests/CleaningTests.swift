@@ -52,7 +52,7 @@ struct CleaningTests {
         }
         let before = store.scanned().byKey
         var calls = 0
-        while store.store.clean(budget: 512, now: WallTime(milliseconds: 0)) > 0, calls < 10_000 {
+        while store.store.compact(budget: 512, now: WallTime(milliseconds: 0)) > 0, calls < 10_000 {
             calls += 1
         }
         #expect(calls < 10_000)
@@ -60,7 +60,7 @@ struct CleaningTests {
         let statistics = store.statistics
         #expect(statistics.deadBytes <= statistics.liveBytes / 15 + 8192)
         let allocated = store.statistics.allocatedBytes
-        for _ in 0..<60 { store.store.tendSpare() }
+        for _ in 0..<60 { store.store.releaseIdleSpare() }
         #expect(store.statistics.allocatedBytes < allocated, "the spare segment stays for ever")
     }
 

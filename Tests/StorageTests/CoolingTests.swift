@@ -6,17 +6,17 @@ import Testing
 @Suite("Values that nobody reads leave memory, and nothing else changes (D3)")
 struct CoolingTests {
     /// Copies that take the place of memory, as files do.
-    private final class Files: SegmentKeeper, @unchecked Sendable {
+    private final class Files: SegmentLog, @unchecked Sendable {
         var cooled = 0
         var canCool = true
 
         func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool { true }
 
-        var refuses: Bool { false }
+        var isOutOfSpace: Bool { false }
 
-        func mend(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
+        func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
 
-        func cool(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
+        func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
             if canCool { cooled += 1 }
             return canCool
         }
@@ -27,8 +27,8 @@ struct CoolingTests {
     private static func store(_ files: Files, limit: Int = limit) -> RecordStore {
         var store = RecordStore(
             configuration: StoreConfiguration(
-                firstSegmentSize: 4096, memoryLimit: limit, cools: true, seed: 5))
-        store.keep(with: files)
+                firstSegmentSize: 4096, memoryLimit: limit, spills: true, seed: 5))
+        store.persist(with: files)
         return store
     }
 
@@ -53,7 +53,7 @@ struct CoolingTests {
             }
         }
         // The server writes before anything leaves.
-        store.keepAll { _, _, _ in }
+        store.drainUnpersisted { _, _, _ in }
         return outcome
     }
 
@@ -82,7 +82,7 @@ struct CoolingTests {
         for segment in store.snapshot() {
             segment.forEachRecord { record in
                 seen += 1
-                return segment.isTrusted(record)
+                return segment.isIntact(record)
             }
         }
         #expect(seen == count, "a search finds each of them once")
@@ -110,7 +110,7 @@ struct CoolingTests {
             }
             if clock.isMultiple(of: 10_000) {
                 let now = WallTime(milliseconds: 2000)
-                while cold.clean(budget: 1 << 20, now: now) > 0 {}
+                while cold.compact(budget: 1 << 20, now: now) > 0 {}
                 cold.expire(budget: .max, now: now)
                 warm.expire(budget: .max, now: now)
             }
@@ -119,7 +119,7 @@ struct CoolingTests {
         for partition in Partition.all {
             #expect(cold.digest(of: partition) == warm.digest(of: partition))
             let outcome = cold.scrub(partition)
-            #expect(outcome.damaged == 0 && !outcome.isMiscounted)
+            #expect(outcome.corrupt == 0 && !outcome.isMiscounted)
         }
         let (live, dead) = (cold.segments.cold.bytes, cold.segments.cold.dead)
         #expect(dead * 4 <= live, "\(dead) of \(live) bytes on the disk are of no use")
@@ -145,14 +145,16 @@ struct CoolingTests {
                 let state = store.segments.states[$0]
                 return state.queue == .new && !state.isFree && !state.isOpen && !state.isCold
                     && $0 != store.evictor.victim
-            }.min { store.segments.states[$0].turn < store.segments.states[$1].turn }
-            if let next, store.cleaner.victim == 0 {
-                (store.cleaner.victim, store.cleaner.position) = (next, 0)
+            }.min {
+                store.segments.states[$0].queuePosition < store.segments.states[$1].queuePosition
             }
-            _ = store.clean(budget: 8_000, now: now)
-            cleaned = store.cleaner.victim
+            if let next, store.compactor.victim == 0 {
+                (store.compactor.victim, store.compactor.position) = (next, 0)
+            }
+            _ = store.compact(budget: 8_000, now: now)
+            cleaned = store.compactor.victim
             _ = store.evict(budget: 100_000, now: now)
-            _ = store.clean(budget: 8_000, now: now)
+            _ = store.compact(budget: 8_000, now: now)
         }
         #expect(meetings > 2, "\(meetings)")
     }
@@ -180,9 +182,9 @@ struct CoolingTests {
             let head = key.bytes.withUnsafeBytes {
                 store.find($0, store.hash(of: $0, partition: Partition(of: key)))
             }
-            guard let head, head.isHead else { continue }
+            guard let head, head.isStub else { continue }
             let place = Int.random(in: 0..<head.size - 8, using: &dice)
-            let start = UnsafeMutableRawPointer(mutating: head.cold.start)
+            let start = UnsafeMutableRawPointer(mutating: head.coldRecord.start)
             start.storeBytes(
                 of: start.load(fromByteOffset: place, as: UInt8.self) ^ 4, toByteOffset: place,
                 as: UInt8.self)
@@ -192,25 +194,25 @@ struct CoolingTests {
         // A search reads nothing that is not there.
         for segment in store.snapshot() {
             segment.forEachRecord { record in
-                !segment.isTrusted(record) || record.value.count < 1000
+                !segment.isIntact(record) || record.value.count < 1000
             }
         }
         for number in 0..<10 where damaged.contains(number) {
             let found = Self.get(number, in: &store)
             #expect(found == nil)
         }
-        let told = store.takeDamaged().count
+        let told = store.takeCorruptPartitions().count
         #expect(told == damaged.filter { $0 < 10 }.count)
         // The cleaner comes across the others.
         for number in 40..<count where number % 4 != 0 {
             _ = Self.put(number, 2, [], in: &store)
         }
-        while store.clean(budget: 1 << 20, now: WallTime(milliseconds: 0)) > 0 {}
+        while store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0)) > 0 {}
         for number in 0..<count where number % 4 == 0 || number < 40 {
             let found = Self.get(number, in: &store)?.value
             #expect(found == (damaged.contains(number) ? nil : Self.value(number, 1)))
         }
-        #expect(store.takeDamaged().count + told == damaged.count)
+        #expect(store.takeCorruptPartitions().count + told == damaged.count)
     }
 
     @Test("when the disk cannot take the place of memory, writes are refused")

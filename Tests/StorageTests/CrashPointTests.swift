@@ -6,12 +6,12 @@ import Testing
 @Suite("A process may end at any step of its disk (D1, D2)")
 struct CrashPointTests {
     /// Files that do what they are told until some step, and of that one only a part.
-    private final class Disk: SegmentKeeper, @unchecked Sendable {
+    private final class Disk: SegmentLog, @unchecked Sendable {
         struct Over: Error {}
 
         var files: [UInt64: [UInt8]] = [:]
         /// Which records are dead, and the serial that no file had yet by then.
-        var marks: (dead: [UInt64: DeadRecords], next: UInt64) = ([:], 0)
+        var marks: (dead: [UInt64: DeadRecordBitmap], next: UInt64) = ([:], 0)
         private(set) var steps = 0
         private(set) var cooled = 0
         private let last: Int
@@ -31,17 +31,17 @@ struct CrashPointTests {
             return true
         }
 
-        var refuses: Bool { false }
+        var isOutOfSpace: Bool { false }
 
-        func mend(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
+        func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
 
-        func cool(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
+        func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
             cooled += 1
             return step()
         }
 
         func write(_ store: inout RecordStore) throws {
-            store.keepAll { serial, _, bytes in
+            store.drainUnpersisted { serial, _, bytes in
                 let wasOver = isOver
                 let isWhole = step()
                 if !wasOver { files[serial]? += bytes.prefix(isWhole ? bytes.count : 30) }
@@ -68,10 +68,10 @@ struct CrashPointTests {
             for (serial, bytes) in files.sorted(by: { $0.key < $1.key })
             where !bytes.isEmpty && (marks.dead[serial] != nil || serial >= marks.next) {
                 let segment = MemorySegment(bytes: bytes.count + 5000)!
-                segment.room.copyBytes(from: bytes)
+                segment.buffer.copyBytes(from: bytes)
                 _ = store.adopt(
-                    KeptSegment(serial: serial, segment: segment, isCold: serial % 2 == 0),
-                    dead: marks.dead[serial] ?? DeadRecords())
+                    PersistedSegment(serial: serial, segment: segment, isCold: serial % 2 == 0),
+                    dead: marks.dead[serial] ?? DeadRecordBitmap())
             }
         }
     }
@@ -79,7 +79,7 @@ struct CrashPointTests {
     private static func store() -> RecordStore {
         RecordStore(
             configuration: StoreConfiguration(
-                segmentSize: 4096, firstSegmentSize: 4096, memoryLimit: 1 << 18, cools: true,
+                segmentSize: 4096, firstSegmentSize: 4096, memoryLimit: 1 << 18, spills: true,
                 seed: 5, pageLines: 2))
     }
 
@@ -91,7 +91,7 @@ struct CrashPointTests {
         _ disk: Disk, keys: Int, oneDeleteIn: Int
     ) -> (acknowledged: [Int: Int?], last: (key: Int, clock: Int?)?) {
         var store = store()
-        store.keep(with: disk)
+        store.persist(with: disk)
         var dice = SeededGenerator(seed: 11)
         var acknowledged: [Int: Int?] = [:]
         for clock in 1...600 {
@@ -120,7 +120,7 @@ struct CrashPointTests {
                 for partition in Partition.all {
                     _ = store.purge(partition, behind: HybridClock(rawValue: UInt64(clock)))
                 }
-                _ = store.clean(budget: 1 << 20, now: WallTime(milliseconds: 0))
+                _ = store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0))
                 _ = store.evict(budget: 1 << 20, now: WallTime(milliseconds: 0))
                 try disk.tidy(&store)
             } catch {

@@ -32,8 +32,8 @@ struct EvictionTests {
         #expect(hot.allSatisfy { store.record(Key("key-\($0)")) != nil })
         let statistics = store.statistics
         #expect(statistics.liveBytes > Self.limit / 2)
-        #expect(statistics.evictions.untouched > 40_000)
-        #expect(statistics.evictions.untouched + UInt64(statistics.liveKeys) == 60_000)
+        #expect(statistics.evictions.unread > 40_000)
+        #expect(statistics.evictions.unread + UInt64(statistics.liveKeys) == 60_000)
         #expect(Partition.all.allSatisfy { store.isRight($0) })
     }
 
@@ -57,7 +57,7 @@ struct EvictionTests {
         for number in 0..<40_000 {
             store.merge(Self.record(number, UInt64(number + 1000)))
         }
-        #expect(store.statistics.evictions.untouched > 10_000)
+        #expect(store.statistics.evictions.unread > 10_000)
         #expect(store.statistics.tombstones == 500)
     }
 
@@ -71,12 +71,12 @@ struct EvictionTests {
         }
         store.store.evict(budget: 0, now: now)
         var number = 2000
-        while store.statistics.evictions.all < 500 {
+        while store.statistics.evictions.total < 500 {
             store.merge(Self.record(number, 2))
             number += 1
         }
         #expect(store.statistics.evictions.expired >= 500)
-        #expect(store.statistics.evictions.untouched == 0)
+        #expect(store.statistics.evictions.unread == 0)
     }
 
     /// A store that holds some keys of one partition, lets go of the first, and then what comes.
@@ -142,16 +142,16 @@ struct EvictionTests {
         #expect(!store.letGo(of: "key-2", upTo: .at(6)))
         #expect(store.record("key-2")?.kind == .tombstone)
         #expect(store.merge(Self.record(2, 6)) == .evicted(HybridClock(rawValue: 6)))
-        #expect(store.statistics.evictions.told == 1)
+        #expect(store.statistics.evictions.byPeer == 1)
         #expect(store.digest(of: Partition(of: "key-1")) == .empty)
     }
 
     @Test("only what this node leads goes, until memory is nearly full; others hear of it")
     func leading() {
         let store = Self.store()
-        store.store.setEviction(
-            owned: Array(Partition.all), led: Partition.all.filter { $0.number % 2 == 0 },
-            tells: true)
+        store.store.configureEviction(
+            owned: Array(Partition.all), deciding: Partition.all.filter { $0.number % 2 == 0 },
+            notifiesOwners: true)
         var told: [Key] = []
         var written = 0
         while told.count < 100, written < 20_000 {
@@ -173,7 +173,8 @@ struct EvictionTests {
     @Test("decisions that nobody takes are bounded")
     func untaken() {
         let store = Self.store()
-        store.store.setEviction(owned: Array(Partition.all), led: Array(Partition.all), tells: true)
+        store.store.configureEviction(
+            owned: Array(Partition.all), deciding: Array(Partition.all), notifiesOwners: true)
         for number in 0..<60_000 { store.merge(Self.record(number, UInt64(number + 1))) }
         #expect(store.decisionBytes <= 256 << 10 + 16 << 10)
     }

@@ -107,7 +107,7 @@ struct ExpiryTests {
     func cleaning() {
         let store = Self.store()
         for version in 2...40 as ClosedRange<UInt64> {
-            store.store.clean(budget: 4096, now: Self.at(2000))
+            store.store.compact(budget: 4096, now: Self.at(2000))
             for number in 0..<100 {
                 store.merge(
                     Record(

@@ -8,14 +8,14 @@ import Testing
 struct GrowthTests {
     @Test("each large page of a segment is named once, before a record reaches it")
     func upcomingPages() throws {
-        var table = SegmentTable(largest: 16 << 20, first: 16 << 20)
+        var table = SegmentTable(maxSegmentSize: 16 << 20, firstSegmentSize: 16 << 20)
         var named: [UInt] = []
         for _ in 0..<16_000 {
             let appended = table.append(1000)
             let start = table.bases.pointer(try #require(appended))
             guard let page = table.upcoming.take() else { continue }
             #expect(page.address > UInt(bitPattern: start) + 1000)
-            #expect(page.address == named.last.map { $0 + UpcomingPage.size } ?? page.address)
+            #expect(page.address == named.last.map { $0 + UpcomingHugePage.size } ?? page.address)
             named.append(page.address)
         }
         #expect((7...8).contains(named.count))
@@ -23,11 +23,11 @@ struct GrowthTests {
 
     @Test("the empty part of a segment that was used before is given back, and no record")
     func emptyRest() throws {
-        var table = SegmentTable(largest: 16 << 20, first: 16 << 20)
+        var table = SegmentTable(maxSegmentSize: 16 << 20, firstSegmentSize: 16 << 20)
         let appended = table.append(1000)
         let start = table.bases.pointer(try #require(appended))
         start.initializeMemory(as: UInt8.self, repeating: 7, count: 15 << 20)
-        for _ in 0..<60 { table.tendSpare() }
+        for _ in 0..<60 { table.releaseIdleSpare() }
         #expect(grepvine_is_resident(start + (4 << 20), 1) == 0)
         #expect(start.load(fromByteOffset: 999, as: UInt8.self) == 7)
         table.removeAll()
@@ -39,7 +39,7 @@ struct GrowthTests {
         let known = [100, 5000, 6000, 100].enumerated().map { number, size in
             let value = [UInt8](repeating: 1, count: size)
             test.merge(Record(key: Key("k"), version: .at(UInt64(number + 1)), value: value))
-            return test.store.hasLongRecords
+            return test.store.hasLargeRecords
         }
         #expect(known == [false, true, true, false])
     }

@@ -6,7 +6,9 @@ import Testing
 struct IndexingTests {
     private static let parts: [[UInt8]] = [[1, 2, 3], [], Array(repeating: 7, count: 5000), [9]]
 
-    private static func index(_ bytes: Int, covering order: IndexingOrder) throws -> SearchIndex {
+    private static func index(_ bytes: Int, covering order: SegmentIndexingJob) throws
+        -> SearchIndex
+    {
         try #require(
             SearchIndex(
                 parts: [Array(repeating: 1, count: bytes)], covered: order.snapshot.tail))
@@ -20,7 +22,7 @@ struct IndexingTests {
     }
 
     private static func quiet(_ store: TestStore) {
-        for _ in 0..<11 { store.store.lookAtSegments() }
+        for _ in 0..<11 { store.store.tickIndexing() }
     }
 
     @Test("are bytes that can be read back part by part")
@@ -125,7 +127,7 @@ struct IndexingTests {
         let store = TestStore(segmentSize: 1 << 14)
         for number in 0..<60 { store.merge(Self.record(number)) }
         for number in 0..<25 { store.merge(Self.record(number, 2)) }
-        for _ in 0..<30 { store.store.lookAtSegments() }
+        for _ in 0..<30 { store.store.tickIndexing() }
         while let order = store.store.nextToIndex() {
             let alive = [order.snapshot].records.count
             #expect(alive * 4 >= order.snapshot.tail / 256 * 3)

@@ -6,7 +6,7 @@ import Testing
 @Suite("Records survive their store (D2)")
 struct KeepingTests {
     /// Copies of segments in memory, as a disk has them.
-    private final class Copies: SegmentKeeper, @unchecked Sendable {
+    private final class Copies: SegmentLog, @unchecked Sendable {
         var files: [UInt64: [UInt8]] = [:]
         var isFull = false
 
@@ -16,27 +16,27 @@ struct KeepingTests {
             return true
         }
 
-        func cool(_ serial: UInt64, _ segment: MemorySegment) -> Bool { files[serial] != nil }
+        func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool { files[serial] != nil }
 
-        var refuses: Bool { false }
+        var isOutOfSpace: Bool { false }
 
-        func mend(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
+        func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
             files[serial]?.replaceSubrange(offset..<offset + bytes.count, with: bytes)
             return files[serial] != nil
         }
 
         func write(_ store: inout RecordStore) {
-            store.keepAll { serial, offset, bytes in
+            store.drainUnpersisted { serial, offset, bytes in
                 #expect(files[serial]?.count == offset)
                 files[serial]? += bytes
             }
         }
 
-        func segments() -> [KeptSegment] {
+        func segments() -> [PersistedSegment] {
             files.filter { !$0.value.isEmpty }.sorted { $0.key < $1.key }.map { serial, bytes in
                 let segment = MemorySegment(bytes: bytes.count + 5000)!
-                segment.room.copyBytes(from: bytes)
-                return KeptSegment(serial: serial, segment: segment)
+                segment.buffer.copyBytes(from: bytes)
+                return PersistedSegment(serial: serial, segment: segment)
             }
         }
     }
@@ -45,7 +45,7 @@ struct KeepingTests {
         var store = RecordStore(
             configuration: StoreConfiguration(
                 segmentSize: 8192, firstSegmentSize: 4096, seed: 5, pageLines: 2))
-        store.keep(with: copies)
+        store.persist(with: copies)
         return store
     }
 
@@ -75,10 +75,10 @@ struct KeepingTests {
     }
 
     private static func adopt(
-        _ copies: Copies, dead: [UInt64: DeadRecords] = [:], into store: inout RecordStore
-    ) -> [KeptOutcome] {
+        _ copies: Copies, dead: [UInt64: DeadRecordBitmap] = [:], into store: inout RecordStore
+    ) -> [SegmentRestoreResult] {
         copies.segments().map {
-            store.adopt($0, dead: dead[$0.serial] ?? DeadRecords())
+            store.adopt($0, dead: dead[$0.serial] ?? DeadRecordBitmap())
         }
     }
 
@@ -104,7 +104,7 @@ struct KeepingTests {
         #expect(contents.count > 150 && hasFreed)
         var next = Self.store(Copies())
         let outcomes = Self.adopt(copies, into: &next)
-        #expect(outcomes.allSatisfy { $0.damaged.isEmpty && $0.torn == 0 })
+        #expect(outcomes.allSatisfy { $0.corrupt.isEmpty && $0.tornBytes == 0 })
         #expect(Self.contents(next) == contents)
         for partition in Partition.all {
             #expect(next.digest(of: partition) == store.digest(of: partition))
@@ -157,7 +157,9 @@ struct KeepingTests {
                 let outcomes = Self.adopt(copies, into: &next)
                 let lost = 40 - Self.contents(next).count
                 #expect(lost == 1)
-                let found = outcomes.reduce(0) { $0 + $1.damaged.count + ($1.torn > 0 ? 1 : 0) }
+                let found = outcomes.reduce(0) {
+                    $0 + $1.corrupt.count + ($1.tornBytes > 0 ? 1 : 0)
+                }
                 #expect(found == 1)
                 var seen = 0
                 for segment in next.snapshot() {
@@ -171,7 +173,7 @@ struct KeepingTests {
             // What was put right is not told again.
             var later = Self.store(copies)
             let outcomes = Self.adopt(copies, into: &later)
-            #expect(outcomes.allSatisfy { $0.damaged.isEmpty })
+            #expect(outcomes.allSatisfy { $0.corrupt.isEmpty })
         }
     }
 
@@ -189,7 +191,7 @@ struct KeepingTests {
             let contents = Self.contents(next)
             #expect(contents.count == outcomes[0].records)
             #expect(contents.count >= count / (whole.count / 10 + 8) - 1)
-            #expect(outcomes[0].damaged.isEmpty)
+            #expect(outcomes[0].corrupt.isEmpty)
         }
     }
 

@@ -17,7 +17,7 @@ struct MergeTests {
                     let second = Record(key: "k", version: arriving, kind: kinds.1)
                     let expected: MergeOutcome =
                         arriving > stored
-                        ? .accepted : arriving == stored ? .differing : .superseded(stored)
+                        ? .accepted : arriving == stored ? .conflictingValue : .superseded(stored)
                     #expect(store.merge(second) == expected)
                     #expect(store.record("k") == (arriving > stored ? second : first))
                 }
@@ -66,7 +66,7 @@ struct MergeTests {
         ] {
             var other = first
             change(&other)
-            #expect(store.merge(other) == .differing, "\(other)")
+            #expect(store.merge(other) == .conflictingValue, "\(other)")
             #expect(store.record("k") == first)
         }
         // Owners let expired values shrink whenever they come by: the same value all the same.

@@ -74,10 +74,10 @@ struct OverwritingTests {
         Self.fill(store, 1...1)
         for version in 2...40 as ClosedRange<UInt64> {
             Self.fill(store, version...version)
-            store.store.lookAtSegments()
+            store.store.tickIndexing()
         }
         #expect(store.store.nextToIndex() == nil, "it changes all the time")
-        for _ in 0..<11 { store.store.lookAtSegments() }
+        for _ in 0..<11 { store.store.tickIndexing() }
         var indexed = 0
         while let order = store.store.nextToIndex() {
             let index = SearchIndex(parts: [[1]], covered: order.snapshot.tail)

@@ -21,19 +21,20 @@ struct PastVersionsTests {
     func remembered() {
         var store = RecordStore(configuration: StoreConfiguration(seed: 5))
         Self.write(5, to: &store)
-        #expect(store.held(Self.version(5)) == nil, "nothing is remembered yet")
-        store.rememberPast(after: HybridClock(rawValue: 10))
+        #expect(store.wasStored(Self.version(5)) == nil, "nothing is remembered yet")
+        store.enableVersionHistory(after: HybridClock(rawValue: 10))
         for clock: UInt64 in [11, 20, 30] { Self.write(clock, to: &store) }
-        #expect(store.held(Self.version(5)) == true, "it made room for the next one")
-        #expect(store.held(Self.version(6)) == nil, "an earlier life may have had it")
-        #expect(store.held(Self.version(6), isOwn: true) == false, "stamped in this life")
-        #expect(store.held(Self.version(11)) == true)
-        #expect(store.held(Self.version(12)) == false)
-        #expect(store.held(Self.version(30)) == false, "it is there, and not gone")
+        #expect(store.wasStored(Self.version(5)) == true, "it made room for the next one")
+        #expect(store.wasStored(Self.version(6)) == nil, "an earlier life may have had it")
+        #expect(
+            store.wasStored(Self.version(6), isFromThisBoot: true) == false, "stamped in this life")
+        #expect(store.wasStored(Self.version(11)) == true)
+        #expect(store.wasStored(Self.version(12)) == false)
+        #expect(store.wasStored(Self.version(30)) == false, "it is there, and not gone")
         for clock in 31..<130 as Range<UInt64> { Self.write(clock, to: &store) }
-        #expect((31..<129).allSatisfy { store.held(Self.version($0)) == true })
+        #expect((31..<129).allSatisfy { store.wasStored(Self.version($0)) == true })
         for clock in 130..<300_000 as Range<UInt64> { Self.write(clock, to: &store) }
-        #expect(store.held(Self.version(299_998)) == true)
-        #expect(store.held(Self.version(20)) == nil, "forgotten, and it says so")
+        #expect(store.wasStored(Self.version(299_998)) == true)
+        #expect(store.wasStored(Self.version(20)) == nil, "forgotten, and it says so")
     }
 }

@@ -129,7 +129,7 @@ struct PurgingTests {
                 store.merge(.tombstone(key, version))
             }
             _ = store.purge(Self.partition, behind: Self.at(Int64(round * 2000 + 1999)))
-            _ = store.store.clean(budget: 1 << 20, now: WallTime(milliseconds: 0))
+            _ = store.store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0))
         }
         #expect(store.statistics.tombstones == 0 && store.liveKeys == 0)
         #expect(store.statistics.allocatedBytes < 1 << 20)

@@ -24,7 +24,7 @@ struct RepairViewTests {
         var names: Set<UInt64> = []
         var count = 0
         for partition in Partition.all {
-            var entries: [StoreEntry] = []
+            var entries: [AntiEntropyEntry] = []
             let sum = store.store.entries(
                 of: partition, upTo: HybridClock(rawValue: .max), salt: 5, into: &entries)
             #expect(sum == store.digest(of: partition))
@@ -37,7 +37,7 @@ struct RepairViewTests {
                 #expect(record?.partition == partition)
                 #expect(store.store.find(entry, salt: 6) == nil)
             }
-            var early: [StoreEntry] = []
+            var early: [AntiEntropyEntry] = []
             let limit = Version.at(1500).clock
             _ = store.store.entries(of: partition, upTo: limit, salt: 5, into: &early)
             #expect(Set(early) == Set(entries.filter { $0.clock <= limit }))
@@ -49,7 +49,7 @@ struct RepairViewTests {
     func replaced() throws {
         let store = TestStore()
         store.merge(Record(key: "k", version: .at(1), value: [1]))
-        var entries: [StoreEntry] = []
+        var entries: [AntiEntropyEntry] = []
         let partition = Partition(of: "k")
         _ = store.store.entries(
             of: partition, upTo: HybridClock(rawValue: .max), salt: 1, into: &entries)
@@ -65,7 +65,7 @@ struct RepairViewTests {
         var records = 0
         for partition in Partition.all {
             let outcome = store.store.scrub(partition)
-            #expect(!outcome.isMiscounted && outcome.damaged == 0)
+            #expect(!outcome.isMiscounted && outcome.corrupt == 0)
             records += outcome.records
         }
         #expect(records == 900)
@@ -81,7 +81,7 @@ struct RepairViewTests {
         #expect(store.digest(of: partition) == right)
 
         let keys = store.liveKeys
-        var entries: [StoreEntry] = []
+        var entries: [AntiEntropyEntry] = []
         _ = store.store.entries(
             of: partition, upTo: HybridClock(rawValue: .max), salt: 1, into: &entries)
         let victim = try #require(
@@ -90,7 +90,7 @@ struct RepairViewTests {
         UnsafeMutableRawPointer(mutating: try #require(victim.value.baseAddress))
             .storeBytes(of: 255, as: UInt8.self)
         let outcome = store.store.scrub(partition)
-        #expect(outcome.damaged == 1)
+        #expect(outcome.corrupt == 1)
         #expect(store.record(key) == nil)
         #expect(store.liveKeys == keys - 1)
         #expect(!store.store.scrub(partition).isMiscounted)

@@ -12,7 +12,7 @@ final class TestStore {
         store = RecordStore(
             configuration: StoreConfiguration(
                 segmentSize: evicts ? 32 << 20 : segmentSize, firstSegmentSize: 4096,
-                memoryLimit: memoryLimit, evicts: evicts, evictionsRemembered: remembered,
+                memoryLimit: memoryLimit, evicts: evicts, evictionHistorySize: remembered,
                 seed: seed, pageLines: pageLines, hashMask: hashMask))
     }
 
@@ -36,7 +36,7 @@ final class TestStore {
 
     func letGo(of key: Key, upTo version: Version) -> Bool {
         let hash = hash(key)
-        return key.bytes.withUnsafeBytes { store.letGo(of: $0, hash, upTo: version) }
+        return key.bytes.withUnsafeBytes { store.evictRecord(of: $0, hash, upTo: version) }
     }
 
     func evictionLimit(of key: Key) -> HybridClock? {
@@ -46,7 +46,7 @@ final class TestStore {
     /// Keys of which the other owners must hear.
     func takeDecisions() -> [Key] {
         var keys: [Key] = []
-        store.takeDecisions().withUnsafeBytes { bytes in
+        store.takeEvictionNotices().withUnsafeBytes { bytes in
             var rest = bytes
             while let (key, _, size) = EvictionNotice.first(of: rest) {
                 keys.append(Key(Array(key)))
@@ -56,15 +56,15 @@ final class TestStore {
         return keys
     }
 
-    var decisionBytes: Int { store.takeDecisions().count }
+    var decisionBytes: Int { store.takeEvictionNotices().count }
 
     /// What another store knows to have let go of, after all that it holds was copied.
     func learn(from source: TestStore, _ partition: Partition) {
         let known = source.store.evictions(of: partition)
         let names = source.scanned(in: partition).map { record in
-            record.key.bytes.withUnsafeBytes { RecordStore.evictionName(of: $0) }
+            record.key.bytes.withUnsafeBytes { RecordStore.evictionKeyID(of: $0) }
         }
-        store.learnEvictions(
+        store.mergeEvictionHistory(
             of: partition, floor: known.floor, known.entries, holding: Set(names))
     }
 
@@ -102,7 +102,7 @@ final class TestStore {
     }
 
     func forget(_ partition: Partition, upTo limit: HybridClock) -> Int {
-        store.forget(partition, upTo: limit)
+        store.discard(partition, upTo: limit)
     }
 
     func earliestPurge(in partition: Partition) -> HybridClock? {
@@ -118,7 +118,7 @@ final class TestStore {
     /// Digest and counts are those of the records.
     func isRight(_ partition: Partition) -> Bool { !store.scrub(partition).isMiscounted }
 
-    func attach(_ index: SearchIndex, to order: IndexingOrder) -> Bool {
+    func attach(_ index: SearchIndex, to order: SegmentIndexingJob) -> Bool {
         store.attach(index, to: order)
     }
 

@@ -65,7 +65,7 @@ struct StoreModelTests {
                 let key = model.records.first { $0.value.version == record }?.key ?? "none"
                 #expect(store.remove(key, ifVersion: record))
                 model.records[key] = nil
-            case 92..<95: store.store.clean(budget: 2000, now: now)
+            case 92..<95: store.store.compact(budget: 2000, now: now)
             case 95..<99: store.store.expire(budget: 50, now: now)
             default:
                 #expect(pinned.snapshots.records.byKey == pinned.records)

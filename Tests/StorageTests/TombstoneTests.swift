@@ -47,21 +47,21 @@ struct TombstoneTests {
     @Test("they are too many by bytes, sooner when live data needs the room")
     func crowding() {
         let idle = Self.store()
-        let few = Self.delete(idle) { $0.store.tombstoneCrowding > .none }
-        let many = few + Self.delete(idle) { $0.store.tombstoneCrowding == .tooMuch }
+        let few = Self.delete(idle) { $0.store.tombstonePressure > .none }
+        let many = few + Self.delete(idle) { $0.store.tombstonePressure == .critical }
         #expect(idle.store.tombstoneBytes > Self.limit / 16)
         #expect(many > few && few > 100)
         let full = Self.store()
         var number = 0
         while full.merge(Self.record(number)) == .accepted { number += 1 }
-        #expect(Self.delete(full) { $0.store.tombstoneCrowding == .tooMuch } < few)
+        #expect(Self.delete(full) { $0.store.tombstonePressure == .critical } < few)
     }
 
     @Test("an eviction makes room by itself, so that only their own bytes count there")
     func evicting() {
         let store = Self.store(evicts: true)
         for number in 0..<5000 { store.merge(Self.record(number)) }
-        let few = Self.delete(store) { $0.store.tombstoneCrowding > .none }
+        let few = Self.delete(store) { $0.store.tombstonePressure > .none }
         #expect(few * 60 > Self.limit / 32)
     }
 

@@ -86,7 +86,7 @@ struct ValidationTests {
     func fields() {
         let record = Self.records[1]
         let bytes = Self.encoded(record)
-        let value = RecordLayout.header + record.key.bytes.count + 8
+        let value = RecordLayout.headerSize + record.key.bytes.count + 8
         let end = value + record.value.count
         let flags = bytes[RecordLayout.flags + 1]
         let wrong: [(position: Int, byte: UInt8)] = [

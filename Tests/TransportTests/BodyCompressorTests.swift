@@ -64,11 +64,11 @@ import Testing
     func declaredSize() throws {
         let decompressor = BodyDecompressor()
         let bomb: [UInt8] = [0xff, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 60)
-        #expect(throws: BodyError.tooLarge(declared: Int(UInt32.max), limit: 1 << 24)) {
+        #expect(throws: DecompressionError.tooLarge(declared: Int(UInt32.max), limit: 1 << 24)) {
             try bomb.withUnsafeBytes { _ = try decompressor.decompress($0, limit: 1 << 24) }
         }
         // Within the limit, but more than 60 bytes can ever inflate to.
-        #expect(throws: BodyError.corrupt) {
+        #expect(throws: DecompressionError.corrupt) {
             try ([0, 0, 0xff, 0] + bomb[4...]).withUnsafeBytes {
                 _ = try decompressor.decompress($0, limit: 1 << 24)
             }
@@ -79,14 +79,14 @@ import Testing
     @Test("cut, padded, damaged and wrongly sized data is refused")
     func damage() throws {
         let small = try #require(compressed(text))
-        #expect(throws: BodyError.truncated) { try inflated([1, 2, 3]) }
+        #expect(throws: DecompressionError.truncated) { try inflated([1, 2, 3]) }
         for end in 4..<small.count {
-            #expect(throws: BodyError.corrupt) { try inflated(Array(small[..<end])) }
+            #expect(throws: DecompressionError.corrupt) { try inflated(Array(small[..<end])) }
         }
-        #expect(throws: BodyError.corrupt) { try inflated(small + [0]) }
+        #expect(throws: DecompressionError.corrupt) { try inflated(small + [0]) }
         var longer = small
         longer[0] &+= 1
-        #expect(throws: BodyError.corrupt) { try inflated(longer) }
+        #expect(throws: DecompressionError.corrupt) { try inflated(longer) }
         Hostile.corruptions(of: small) { damaged in
             let result = try? inflated(Array(damaged), limit: 1 << 16)
             #expect(result == nil || result == text)

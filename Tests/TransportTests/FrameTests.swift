@@ -73,10 +73,10 @@ import Testing
 
     @Test("lengths are judged before anything is waited for")
     func lengths() {
-        func decode(_ bytes: [UInt8]) -> FrameOutcome {
+        func decode(_ bytes: [UInt8]) -> FrameDecodeResult {
             bytes.withUnsafeBytes { FrameDecoder(limit: 1000).decode($0) }
         }
-        func isInvalid(_ outcome: FrameOutcome, _ expected: FrameError) -> Bool {
+        func isInvalid(_ outcome: FrameDecodeResult, _ expected: FrameError) -> Bool {
             if case .invalid(let error) = outcome { return error == expected }
             return false
         }

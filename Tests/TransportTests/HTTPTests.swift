@@ -10,7 +10,7 @@ import Testing
         + "Connection: close\r\n\r\nhello"
     static let corpus = [get, put, "HEAD / HTTP/1.0\r\n\r\n"].map { Array($0.utf8) }
 
-    private func decode(_ text: String, limits: HTTPLimits = HTTPLimits()) -> HTTPRequestOutcome {
+    private func decode(_ text: String, limits: HTTPLimits = HTTPLimits()) -> HTTPDecodeResult {
         Array(text.utf8).withUnsafeBytes { HTTPRequestDecoder(limits: limits).decode($0) }
     }
 
@@ -34,13 +34,14 @@ import Testing
                 HTTPParameter(name: Array("verbose".utf8), value: Array("1".utf8)),
                 HTTPParameter(name: Array("name".utf8), value: Array("a b c".utf8)),
             ])
-        #expect(get.header("x-a") == "b" && get.takesChunks)
+        #expect(get.header("x-a") == "b" && get.acceptsChunkedEncoding)
         #expect(get.length == Self.get.utf8.count && get.body.isEmpty)
         let put = try #require(request(Self.put))
         #expect(put.body.count == 5 && put.length == Self.put.utf8.count && !put.keepsAlive)
-        #expect(put.pathParts == [Array("v1".utf8), Array("keys".utf8), Array("a/b".utf8)])
+        #expect(put.pathSegments == [Array("v1".utf8), Array("keys".utf8), Array("a/b".utf8)])
         let head = try #require(request("HEAD / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n"))
-        #expect(head.isHead && head.keepsAlive && !head.takesChunks && head.parameters == [])
+        #expect(
+            head.isHead && head.keepsAlive && !head.acceptsChunkedEncoding && head.parameters == [])
         let absolute = try #require(request("GET http://n1/livez HTTP/1.1\r\nHost: n1\r\n\r\n"))
         #expect(absolute.path == "/livez" && absolute.query == nil)
     }
@@ -109,17 +110,17 @@ import Testing
         let long =
             "GET / HTTP/1.1\r\nHost: a\r\nX: \(String(repeating: "x", count: 16 << 10))\r\n\r\n"
         #expect(status(long) == 431)
-        #expect(status(Self.put, limits: HTTPLimits(body: 4)) == 413)
-        #expect(decode(Self.put, limits: HTTPLimits(body: 5)) == decode(Self.put))
+        #expect(status(Self.put, limits: HTTPLimits(maxBodySize: 4)) == 413)
+        #expect(decode(Self.put, limits: HTTPLimits(maxBodySize: 5)) == decode(Self.put))
     }
 
     @Test("damaged bytes and noise are answered within the input")
     func hostile() {
         func check(_ bytes: UnsafeMutableRawBufferPointer) {
-            switch HTTPRequestDecoder(limits: HTTPLimits(body: 4096)).decode(.init(bytes)) {
+            switch HTTPRequestDecoder(limits: HTTPLimits(maxBodySize: 4096)).decode(.init(bytes)) {
             case .request(let request):
                 if request.length > bytes.count { Issue.record("beyond the end") }
-                _ = request.pathParts
+                _ = request.pathSegments
                 _ = request.parameters
             case .needMore(let total, _):
                 if total <= bytes.count { Issue.record("asks for what is there") }

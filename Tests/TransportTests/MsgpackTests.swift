@@ -55,7 +55,7 @@ import Testing
         let behind = try reader.readString()
         #expect(behind == "behind")
         try reader.finish()
-        #expect(throws: MsgpackError.end) { try reader.readNil() }
+        #expect(throws: MsgpackError.unexpectedEnd) { try reader.readNil() }
     }
 
     @Test("a value of another kind is refused and stays where it was")
@@ -69,7 +69,7 @@ import Testing
         let most = try reader.readUInt()
         #expect(most == .max)
         #expect(throws: MsgpackError.mismatch(expected: .unsignedInteger)) { try reader.readUInt() }
-        #expect(throws: MsgpackError.trailing) { try reader.finish() }
+        #expect(throws: MsgpackError.trailingData) { try reader.finish() }
     }
 
     @Test("skipping passes over a container with all that is in it")
@@ -100,14 +100,14 @@ import Testing
 
     @Test("nesting up to the limit is unpacked and one level more is refused")
     func depth() throws {
-        var reader = try MsgpackReader(Self.nested(MsgpackScan.maximumDepth))
-        for _ in 0..<MsgpackScan.maximumDepth {
+        var reader = try MsgpackReader(Self.nested(MsgpackValidator.maxDepth))
+        for _ in 0..<MsgpackValidator.maxDepth {
             let count = try reader.readArrayCount()
             #expect(count == 1)
         }
         try reader.readNil()
         try reader.finish()
-        for depth in [MsgpackScan.maximumDepth + 1, 10_000] {
+        for depth in [MsgpackValidator.maxDepth + 1, 10_000] {
             #expect(throws: MsgpackError.tooDeep) { _ = try MsgpackReader(Self.nested(depth)) }
         }
     }
@@ -123,7 +123,7 @@ import Testing
         ] as [[UInt8]])
     func declared(_ bytes: [UInt8]) {
         #expect(throws: MsgpackError.truncated) {
-            try bytes.withUnsafeBytes { try MsgpackScan.check($0) }
+            try bytes.withUnsafeBytes { try MsgpackValidator.check($0) }
         }
     }
 

@@ -35,7 +35,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
 @Suite struct RESPCommandTests {
     private enum Step: Equatable {
         case commands([[String]])
-        case refused(RESPRefusal)
+        case refused(RESPLimitViolation)
         case invalid(RESPProtocolError)
     }
 
@@ -52,7 +52,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
                     let have = buffer.count
                     #expect(total > have)
                     break reading
-                case .refused(let reason): return .refused(reason)
+                case .tooLarge(let reason): return .refused(reason)
                 case .invalid(let error): return .invalid(error)
                 case .command(let command):
                     commands.append(
@@ -140,7 +140,8 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
 
     @Test("limits are checked on what is declared, and nothing is reserved for it")
     func limits() {
-        let limits = RESPLimits(arguments: 3, bulk: 100, command: 150, inline: 20)
+        let limits = RESPLimits(
+            maxArguments: 3, maxBulkLength: 100, maxCommandLength: 150, maxInlineLength: 20)
         #expect(
             feed([Array("*4\r\n".utf8)[...]], limits: limits) == .invalid(.invalidMultibulkLength))
         #expect(
@@ -165,7 +166,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
 
     @Test("a refused command goes by in pieces of any size, and the next one is found behind it")
     func passing() throws {
-        let limits = RESPLimits(bulk: 10)
+        let limits = RESPLimits(maxBulkLength: 10)
         let refused = "*4\r\n$3\r\nSET\r\n$40\r\n\(String(repeating: "*1\r\n$1\r\n", count: 5))\r\n"
         let wire = Array((refused + "$0\r\n\r\n$11\r\nhello\r\nworl\r\n*1\r\n$4\r\nPING\r\n").utf8)
         for size in 1...wire.count {
@@ -176,14 +177,14 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
             for start in stride(from: 0, to: wire.count, by: size) {
                 buffer.append(Array(wire[start..<min(start + size, wire.count)]))
                 reading: while !buffer.isEmpty {
-                    if decoder.isPassing {
-                        buffer.consume(try decoder.pass(over: buffer.readable))
-                        if decoder.isPassing { break reading }
+                    if decoder.isSkipping {
+                        buffer.consume(try decoder.skip(over: buffer.readable))
+                        if decoder.isSkipping { break reading }
                         continue
                     }
                     switch decoder.next(buffer.readable) {
                     case .needMore: break reading
-                    case .refused(let reason):
+                    case .tooLarge(let reason):
                         #expect(reason == .argument(40))
                         refusals += 1
                     case .invalid(let error): throw error
@@ -232,9 +233,9 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
         while rest.count > 0 {
             switch decoder.next(rest) {
             case .invalid: return
-            case .refused:
-                while decoder.isPassing, rest.count > 0 {
-                    guard let gone = try? decoder.pass(over: rest), gone > 0 else { return }
+            case .tooLarge:
+                while decoder.isSkipping, rest.count > 0 {
+                    guard let gone = try? decoder.skip(over: rest), gone > 0 else { return }
                     rest = UnsafeMutableRawBufferPointer(rebasing: rest[gone...])
                 }
             case .needMore(let total):

@@ -39,7 +39,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
 }
 
 @Suite struct RESPReplyTests {
-    private func decode(_ wire: String, limit: Int = 1 << 20) -> RESPReplyOutcome {
+    private func decode(_ wire: String, limit: Int = 1 << 20) -> RESPReplyDecodeResult {
         var decoder = RESPReplyDecoder(limit: limit)
         return Array(wire.utf8).withUnsafeBytes { decoder.next($0) }
     }
@@ -49,7 +49,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         arguments: ReplyCase.all)
     func splits(_ sample: ReplyCase) {
         let bytes = sample.bytes + Array("+next\r\n".utf8)
-        let expected = RESPReplyOutcome.reply(sample.value, length: sample.bytes.count)
+        let expected = RESPReplyDecodeResult.reply(sample.value, length: sample.bytes.count)
         bytes.withUnsafeBytes { all in
             #expect(RESPReplyScanner.skipReply(all) == sample.bytes.count)
             for cut in sample.bytes.indices {

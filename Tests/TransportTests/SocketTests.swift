@@ -18,7 +18,7 @@ final class Loopback {
         let client = try Connection(to: listener.local, inputLimit: inputLimit)
         try poller.add(listener.descriptor, token: 0, interest: .read)
         try poller.add(client.descriptor, token: 1, interest: .write)
-        var accepted: Accepted?
+        var accepted: AcceptedSocket?
         while accepted == nil || client.isConnecting {
             let count = try poller.wait(timeout: .seconds(5))
             try #require(count > 0, "nothing happened for five seconds")
@@ -37,7 +37,7 @@ final class Loopback {
     }
 
     /// Waits until `connection` has something to read and reads it.
-    func fill(_ connection: Connection) throws -> Connection.Filled {
+    func fill(_ connection: Connection) throws -> Connection.FillResult {
         while true {
             let outcome = connection.fill()
             guard outcome == .wouldBlock else { return outcome }
@@ -50,7 +50,7 @@ final class Loopback {
     @Test("with edges what is left unread is reported when asked for again, and the end beside it")
     func edges() throws {
         let pair = try Loopback()
-        let watched: Interest = [.read, .edges]
+        let watched: PollInterest = [.read, .edgeTriggered]
         let descriptor = pair.server.descriptor
         try pair.poller.remove(pair.client.descriptor)
         try pair.poller.modify(descriptor, token: 2, interest: watched)
@@ -69,7 +69,7 @@ final class Loopback {
         }
         #expect(left == 0)
         try #require(try pair.poller.wait(timeout: .seconds(5)) == 1)
-        #expect(pair.poller[0].isEnding)
+        #expect(pair.poller[0].isReadClosed)
         #expect(pair.server.fill() == .closed)
     }
 
@@ -79,10 +79,10 @@ final class Loopback {
         pair.client.output.append([UInt8](repeating: 7, count: 150))
         _ = pair.client.flush()
         #expect(try pair.fill(pair.server) == .read(100))
-        #expect(pair.server.mayHoldMore)
+        #expect(pair.server.mayHaveMoreInput)
         pair.server.input.consume(100)
         #expect(try pair.fill(pair.server) == .read(50))
-        #expect(!pair.server.mayHoldMore)
+        #expect(!pair.server.mayHaveMoreInput)
     }
 
     @Test("bytes go both ways", arguments: Loopback.hosts)
@@ -211,11 +211,11 @@ final class Loopback {
 
     @Test("a learned name is used in both directions, others by number")
     func peers() throws {
-        var peers = PeerAddresses()
+        var peers = PeerAddressCache()
         let socket = try #require(SocketAddress(Address(host: "127.0.0.1", port: 5)))
         #expect(peers.address(of: socket) == Address(host: "127.0.0.1", port: 5))
         #expect(peers.socketAddress(of: Address(host: "node-a", port: 5)) == nil)
-        peers.learn(Address(host: "node-a", port: 5), at: socket)
+        peers.insert(Address(host: "node-a", port: 5), at: socket)
         #expect(peers.socketAddress(of: Address(host: "node-a", port: 5)) == socket)
         #expect(peers.address(of: socket) == Address(host: "node-a", port: 5))
     }

@@ -21,26 +21,28 @@ package struct CollectionLayout {
     /// Returns nil if the value is not a valid root record.
     package init?(_ root: CollectionRead.Root) {
         let value = StoredValue(root.bytes, root.contentType)
-        if let list = LongList(of: value) {
-            let chunks = list.pieces.map {
+        if let list = ChunkedList(of: value) {
+            let chunks = list.chunks.map {
                 Part.chunk(name: $0.name, size: $0.bytes, droppedLines: 0)
             }
             parts = [.inline(list.head)] + chunks + [.inline(list.tail)]
-        } else if let table = LongTable(of: value) {
+        } else if let table = ChunkedTable(of: value) {
             parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
-        } else if root.contentType == .longStream, let stream = try? StreamValue(value) {
+        } else if root.contentType == .chunkedStream, let stream = try? StreamValue(value) {
             parts =
                 [.inline(stream.reassembledHeader)]
-                + Self.parts(stream.older, droppedLines: stream.cut) + [.inline(stream.lines)]
+                + Self.parts(stream.chunkIndex, droppedLines: stream.trimmedInFirstChunk) + [
+                    .inline(stream.lines)
+                ]
         } else {
             return nil
         }
     }
 
     private static func parts<Position>(
-        _ index: PieceRow<Position>, droppedLines: Int = 0
+        _ index: ChunkIndex<Position>, droppedLines: Int = 0
     ) -> [Part] {
-        zip(index.names, index.pieces).enumerated().map { offset, chunk in
+        zip(index.names, index.chunks).enumerated().map { offset, chunk in
             .chunk(name: chunk.0, size: chunk.1.bytes, droppedLines: offset == 0 ? droppedLines : 0)
         }
     }
@@ -82,7 +84,7 @@ extension StreamValue {
     /// The metadata lines that precede the entries when the stream is reassembled into one value.
     fileprivate var reassembledHeader: [UInt8] {
         var stream = self
-        (stream.older, stream.cut) = (PieceRow(), 0)
+        (stream.chunkIndex, stream.trimmedInFirstChunk) = (ChunkIndex(), 0)
         let text = stream.text
         return Array(text.dropLast(lines.count))
     }

@@ -9,8 +9,8 @@ extension CollectionText {
     /// Reads eight bytes at `offset` and returns a mask with the top bit set in each byte that is a
     /// line feed.
     @inline(__always)
-    private static func marks(_ text: RawSpan, _ offset: Int) -> UInt64 {
-        let word = UInt64(littleEndian: text.word(offset)) ^ feeds
+    private static func lineFeedMask(_ text: RawSpan, _ offset: Int) -> UInt64 {
+        let word = UInt64(littleEndian: text.loadUInt64(offset)) ^ feeds
         return ~(((word & low) + low) | word | low)
     }
 
@@ -18,9 +18,9 @@ extension CollectionText {
     static func count(_ lines: [UInt8]) -> Int {
         let text = unsafe lines.span.bytes
         var (count, index) = (0, 0)
-        while index + stretch <= text.byteCount {
+        while index + batchSize <= text.byteCount {
             count += feeds(in: text, from: index)
-            index += stretch
+            index += batchSize
         }
         while index < text.byteCount {
             count += text[index] == lineFeed ? 1 : 0
@@ -31,14 +31,14 @@ extension CollectionText {
 
     /// The number of bytes per SIMD batch when counting line feeds. Each 8-bit lane can count to
     /// 255.
-    private static let stretch = 16 * 255
+    private static let batchSize = 16 * 255
 
     private static func feeds(in text: RawSpan, from start: Int) -> Int {
         let feed = SIMD16<UInt8>(repeating: lineFeed)
         let one = SIMD16<UInt8>(repeating: 1)
         var sums = SIMD16<UInt8>.zero
-        for index in stride(from: start, to: start + stretch, by: 16) {
-            sums &+= SIMD16<UInt8>.zero.replacing(with: one, where: text.block(index) .== feed)
+        for index in stride(from: start, to: start + batchSize, by: 16) {
+            sums &+= SIMD16<UInt8>.zero.replacing(with: one, where: text.loadSIMD16(index) .== feed)
         }
         return Int(SIMD16<UInt16>(truncatingIfNeeded: sums).wrappedSum())
     }
@@ -47,7 +47,7 @@ extension CollectionText {
     private static func feed(in text: RawSpan, from start: Int) -> Int {
         var index = start
         while index + 8 <= text.byteCount {
-            let found = marks(text, index)
+            let found = lineFeedMask(text, index)
             if found != 0 { return index + found.trailingZeroBitCount / 8 }
             index += 8
         }
@@ -58,15 +58,15 @@ extension CollectionText {
     /// Returns the offset just past the first `count` lines from `start`.
     static func end(ofFirst count: Int, in lines: [UInt8], from start: Int = 0) -> Int {
         let text = unsafe lines.span.bytes
-        var (end, left) = (start, count)
-        while left > 0, end + stretch <= text.byteCount {
+        var (end, remaining) = (start, count)
+        while remaining > 0, end + batchSize <= text.byteCount {
             let feeds = feeds(in: text, from: end)
-            guard feeds < left else { break }
-            left -= feeds
-            end += stretch
+            guard feeds < remaining else { break }
+            remaining -= feeds
+            end += batchSize
         }
-        while left > 0, end < text.byteCount {
-            if text[end] == lineFeed { left -= 1 }
+        while remaining > 0, end < text.byteCount {
+            if text[end] == lineFeed { remaining -= 1 }
             end += 1
         }
         return end
@@ -74,25 +74,25 @@ extension CollectionText {
 
     /// Returns the offset at which the last `count` lines begin.
     static func start(ofLast count: Int, in lines: [UInt8]) -> Int {
-        var (start, left) = (lines.count, count)
-        while left > 0, start > 0 {
+        var (start, remaining) = (lines.count, count)
+        while remaining > 0, start > 0 {
             start -= 1
             while start > 0, lines[start - 1] != lineFeed { start -= 1 }
-            left -= 1
+            remaining -= 1
         }
         return start
     }
 
     /// Returns the byte range of the elements with the given indexes.
-    static func lines(at places: Range<Int>, in lines: [UInt8]) -> Range<Int> {
-        let start = end(ofFirst: places.lowerBound, in: lines)
-        return start..<end(ofFirst: places.count, in: lines, from: start)
+    static func lines(at positions: Range<Int>, in lines: [UInt8]) -> Range<Int> {
+        let start = end(ofFirst: positions.lowerBound, in: lines)
+        return start..<end(ofFirst: positions.count, in: lines, from: start)
     }
 
     /// Returns the offset of the first line for which `isBefore` is false, by binary search. The
     /// lines must be sorted.
     static func firstLine(
-        in lines: [UInt8], from start: Int = 0, behind isBefore: (ArraySlice<UInt8>) -> Bool
+        in lines: [UInt8], from start: Int = 0, skipping isBefore: (ArraySlice<UInt8>) -> Bool
     ) -> Int {
         var (low, high) = (start, lines.count)
         while low < high {
@@ -104,21 +104,21 @@ extension CollectionText {
         return min(low, lines.count)
     }
 
-    static func element(_ line: ArraySlice<UInt8>) -> Element {
-        decode(Array(line)).first ?? Element([])
+    static func element(_ line: ArraySlice<UInt8>) -> CollectionElement {
+        decode(Array(line)).first ?? CollectionElement([])
     }
 
     /// Returns the byte range of the named element's line, including its line feed, or nil if there
     /// is no such element.
     static func line(of name: [UInt8], in lines: [UInt8]) -> Range<Int>? {
-        var written: [UInt8] = []
-        append(name, to: &written)
+        var escaped: [UInt8] = []
+        append(name, to: &escaped)
         let text = unsafe lines.span.bytes
 
         func line(at start: Int) -> Range<Int>? {
-            let end = start + written.count
+            let end = start + escaped.count
             guard end < text.byteCount, text[end] == tab || text[end] == lineFeed,
-                lines[start..<end].elementsEqual(written)
+                lines[start..<end].elementsEqual(escaped)
             else { return nil }
             return start..<min(feed(in: text, from: end) + 1, text.byteCount)
         }
@@ -128,15 +128,16 @@ extension CollectionText {
         // last byte, and the separator after it.
         let feeds = SIMD16<UInt8>(repeating: lineFeed)
         let tabs = SIMD16<UInt8>(repeating: tab)
-        let last = SIMD16<UInt8>(repeating: written.last ?? lineFeed)
+        let last = SIMD16<UInt8>(repeating: escaped.last ?? lineFeed)
         var index = 0
-        while index + written.count + 17 <= text.byteCount {
-            let behind = text.block(index + written.count + 1)
+        while index + escaped.count + 17 <= text.byteCount {
+            let following = text.loadSIMD16(index + escaped.count + 1)
             let found =
-                (text.block(index) .== feeds) .& (text.block(index + written.count) .== last)
-                .& ((behind .== tabs) .| (behind .== feeds))
-            let words = unsafe unsafeBitCast(found, to: SIMD2<UInt64>.self)
-            if words.x | words.y != 0 {
+                (text.loadSIMD16(index) .== feeds)
+                .& (text.loadSIMD16(index + escaped.count) .== last)
+                .& ((following .== tabs) .| (following .== feeds))
+            let halves = unsafe unsafeBitCast(found, to: SIMD2<UInt64>.self)
+            if halves.x | halves.y != 0 {
                 for lane in 0..<16 where found[lane] {
                     if let line = line(at: index + lane + 1) { return line }
                 }

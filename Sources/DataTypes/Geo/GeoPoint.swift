@@ -17,13 +17,13 @@ struct GeoPoint: Hashable {
     let longitude: Double
     let latitude: Double
 
-    private static let steps = 26
+    private static let bitsPerAxis = 26
     /// The latitude limit of the Web Mercator projection, in degrees.
-    private static let highest = 85.05112878
+    private static let maxLatitude = 85.05112878
 
     /// Returns nil if the coordinates are out of range or too close to a pole.
     init?(longitude: Double, latitude: Double) {
-        guard abs(longitude) <= 180, abs(latitude) <= Self.highest else { return nil }
+        guard abs(longitude) <= 180, abs(latitude) <= Self.maxLatitude else { return nil }
         self.longitude = longitude
         self.latitude = latitude
     }
@@ -31,36 +31,36 @@ struct GeoPoint: Hashable {
     /// Creates the point at the centre of the cell that a score encodes.
     init(score: Double) {
         let bits = score >= 0 && score < 0x1p52 ? UInt64(score) : 0
-        latitude = Self.middle(Self.even(bits), within: Self.highest)
-        longitude = Self.middle(Self.even(bits >> 1), within: 180)
+        latitude = Self.cellCentre(Self.evenBits(bits), within: Self.maxLatitude)
+        longitude = Self.cellCentre(Self.evenBits(bits >> 1), within: 180)
     }
 
-    var score: UInt64 { cell(latitudes: Self.highest) }
+    var score: UInt64 { cell(latitudes: Self.maxLatitude) }
 
     /// The standard 11-character geohash string, as returned by GEOHASH.
-    var name: [UInt8] {
+    var geohash: [UInt8] {
         let letters = Array("0123456789bcdefghjkmnpqrstuvwxyz".utf8)
         // Standard geohashes cover latitudes up to ±90°. The last character would need three more
         // bits, so it is always "0".
         let bits = cell(latitudes: 90)
-        return (1...10).map { (place: Int) -> UInt8 in
-            let letter: UInt64 = bits >> UInt64(52 - place * 5) & 31
+        return (1...10).map { (position: Int) -> UInt8 in
+            let letter: UInt64 = bits >> UInt64(52 - position * 5) & 31
             return letters[Int(letter)]
         } + [letters[0]]
     }
 
     private func cell(latitudes: Double) -> UInt64 {
-        Self.spread(Self.number(latitude, within: latitudes))
-            | Self.spread(Self.number(longitude, within: 180)) << 1
+        Self.spread(Self.cellIndex(latitude, within: latitudes))
+            | Self.spread(Self.cellIndex(longitude, within: 180)) << 1
     }
 
-    private static func number(_ degrees: Double, within limit: Double) -> UInt64 {
-        let cells = Double(1 << steps)
+    private static func cellIndex(_ degrees: Double, within limit: Double) -> UInt64 {
+        let cells = Double(1 << bitsPerAxis)
         return UInt64(min(cells - 1, (degrees + limit) / (2 * limit) * cells))
     }
 
-    private static func middle(_ number: UInt64, within limit: Double) -> Double {
-        let width = 2 * limit / Double(1 << steps)
+    private static func cellCentre(_ number: UInt64, within limit: Double) -> Double {
+        let width = 2 * limit / Double(1 << bitsPerAxis)
         let first = -limit + Double(number) * width
         let last = -limit + Double(number + 1) * width
         return max(-limit, min(limit, (first + last) / 2))
@@ -68,12 +68,12 @@ struct GeoPoint: Hashable {
 
     /// Moves bit i to bit 2i, for interleaving.
     private static func spread(_ number: UInt64) -> UInt64 {
-        (0..<steps).reduce(0) { $0 | (number >> $1 & 1) << (2 * $1) }
+        (0..<bitsPerAxis).reduce(0) { $0 | (number >> $1 & 1) << (2 * $1) }
     }
 
     /// Extracts the even bits, which reverses `spread`.
-    private static func even(_ bits: UInt64) -> UInt64 {
-        (0..<steps).reduce(0) { $0 | (bits >> (2 * $1) & 1) << $1 }
+    private static func evenBits(_ bits: UInt64) -> UInt64 {
+        (0..<bitsPerAxis).reduce(0) { $0 | (bits >> (2 * $1) & 1) << $1 }
     }
 
     /// Returns the great-circle distance in metres, by the haversine formula.
@@ -82,10 +82,10 @@ struct GeoPoint: Hashable {
         let across = sin((second - first) / 2)
         let along = sin((Self.radians(other.longitude) - Self.radians(longitude)) / 2)
         let half = across * across + cos(first) * cos(second) * along * along
-        return 2 * Self.radius * asin(half.squareRoot())
+        return 2 * Self.earthRadius * asin(half.squareRoot())
     }
 
-    private static let radius = 6_372_797.560856
+    private static let earthRadius = 6_372_797.560856
 
     private static func radians(_ degrees: Double) -> Double { degrees * .pi / 180 }
 }
@@ -98,7 +98,7 @@ struct GeoSearch {
         case box(width: Double, height: Double)
     }
 
-    struct Found {
+    struct Match {
         let member: [UInt8]
         let score: Double
         let point: GeoPoint
@@ -116,27 +116,27 @@ struct GeoSearch {
     var count: Int?
     var isAny = false
     /// The extra data to return for each member: COORD, DIST or HASH.
-    var parts: Set<String> = []
+    var replyOptions: Set<String> = []
     /// The destination key, if the result is stored.
     var target: [UInt8]?
-    var keepsDistances = false
+    var storesDistances = false
 
-    func results(in members: [Scored]) throws(OperationError) -> [Found] {
+    func results(in members: [ScoredMember]) throws(CommandFailure) -> [Match] {
         var centre = centre
         if let member {
             guard let scored = members.first(where: { $0.member == member }) else {
                 let name = String(decoding: member.prefix(64), as: UTF8.self)
-                throw OperationError(text: "ERR member \(name) does not exist")
+                throw CommandFailure(text: "ERR member \(name) does not exist")
             }
             centre = GeoPoint(score: scored.score)
         }
         guard let centre, let shape else { throw .syntax }
-        var found: [Found] = []
+        var found: [Match] = []
         for scored in members {
             let point = GeoPoint(score: scored.score)
-            guard Self.holds(shape, point, around: centre) else { continue }
+            guard Self.contains(shape, point, around: centre) else { continue }
             found.append(
-                Found(
+                Match(
                     member: scored.member, score: scored.score, point: point,
                     distance: centre.distance(to: point)))
             if isAny, found.count == count { break }
@@ -147,7 +147,8 @@ struct GeoSearch {
         return count.map { Array(found.prefix($0)) } ?? found
     }
 
-    private static func holds(_ shape: Shape, _ point: GeoPoint, around centre: GeoPoint) -> Bool {
+    private static func contains(_ shape: Shape, _ point: GeoPoint, around centre: GeoPoint) -> Bool
+    {
         switch shape {
         case .circle(let radius): return centre.distance(to: point) <= radius
         case .box(let width, let height):
@@ -159,26 +160,26 @@ struct GeoSearch {
         }
     }
 
-    func reply(_ found: [Found]) -> OperationReply {
+    func reply(_ found: [Match]) -> CommandReply {
         .array(
             found.map { result in
-                guard !parts.isEmpty else { return .bytes(result.member) }
-                var reply = [OperationReply.bytes(result.member)]
-                if parts.contains("DIST") { reply.append(.distance(result.distance / unit)) }
-                if parts.contains("HASH") { reply.append(.integer(Int64(result.score))) }
-                if parts.contains("COORD") { reply.append(.point(result.point)) }
+                guard !replyOptions.isEmpty else { return .bytes(result.member) }
+                var reply = [CommandReply.bytes(result.member)]
+                if replyOptions.contains("DIST") { reply.append(.distance(result.distance / unit)) }
+                if replyOptions.contains("HASH") { reply.append(.integer(Int64(result.score))) }
+                if replyOptions.contains("COORD") { reply.append(.point(result.point)) }
                 return .array(reply)
             })
     }
 }
 
-extension OperationReply {
-    static func point(_ point: GeoPoint) -> OperationReply {
+extension CommandReply {
+    static func point(_ point: GeoPoint) -> CommandReply {
         .array([.double(point.longitude), .double(point.latitude)])
     }
 
     /// Returns a distance formatted with four decimal places.
-    static func distance(_ distance: Double) -> OperationReply {
+    static func distance(_ distance: Double) -> CommandReply {
         let parts = Int64((distance * 10_000).rounded())
         let rest = String(parts % 10_000)
         return .text("\(parts / 10_000)." + String(repeating: "0", count: 4 - rest.count) + rest)

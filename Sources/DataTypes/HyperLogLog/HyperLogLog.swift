@@ -8,21 +8,21 @@ import GrepvineDistCore
 struct HyperLogLog {
     /// The number of registers. The low 14 bits of a hash select a register, which keeps the
     /// longest run of trailing zeros seen in the other 50 bits, plus one.
-    private static let count = 1 << 14
+    private static let registerCount = 1 << 14
     private static let restBits = 50
-    private static let header = 16
-    private static let mark = Array("HYLL".utf8)
+    private static let headerSize = 16
+    private static let magic = Array("HYLL".utf8)
     /// Maximum size of the sparse encoding, in bytes.
-    private static let longestSparse = 3000
+    private static let maxSparseSize = 3000
 
     private(set) var registers: [UInt8]
 
-    init() { registers = Array(repeating: 0, count: Self.count) }
+    init() { registers = Array(repeating: 0, count: Self.registerCount) }
 
     /// Adds an element. Returns true if a register changed, and so the estimate may have changed.
     mutating func add(_ element: [UInt8]) -> Bool {
         let hash = Self.hash(element)
-        let register = Int(hash & UInt64(Self.count - 1))
+        let register = Int(hash & UInt64(Self.registerCount - 1))
         let rest = hash >> 14 | 1 << UInt64(Self.restBits)
         let zeroes = UInt8(rest.trailingZeroBitCount + 1)
         guard registers[register] < zeroes else { return false }
@@ -39,10 +39,10 @@ struct HyperLogLog {
     var estimate: Int64 {
         var histogram = Array(repeating: 0, count: Self.restBits + 2)
         for register in registers { histogram[min(Int(register), Self.restBits + 1)] += 1 }
-        let count = Double(Self.count)
+        let count = Double(Self.registerCount)
         var sum = count * Self.tau((count - Double(histogram[Self.restBits + 1])) / count)
-        for place in stride(from: Self.restBits, to: 0, by: -1) {
-            sum = (sum + Double(histogram[place])) / 2
+        for position in stride(from: Self.restBits, to: 0, by: -1) {
+            sum = (sum + Double(histogram[position])) / 2
         }
         sum += count * Self.sigma(Double(histogram[0]) / count)
         // The constant is 1 / (2 ln 2).
@@ -100,17 +100,17 @@ extension HyperLogLog {
     /// Returns nil if the bytes are not a valid HyperLogLog.
     init?(decoding bytes: [UInt8]) {
         self.init()
-        guard bytes.count >= Self.header, bytes.starts(with: Self.mark) else { return nil }
+        guard bytes.count >= Self.headerSize, bytes.starts(with: Self.magic) else { return nil }
         switch bytes[4] {
         case 0:
-            guard bytes.count == Self.header + Self.count * 6 / 8 else { return nil }
+            guard bytes.count == Self.headerSize + Self.registerCount * 6 / 8 else { return nil }
             for index in registers.indices {
-                let (byte, shift) = (Self.header + index * 6 / 8, index * 6 % 8)
+                let (byte, shift) = (Self.headerSize + index * 6 / 8, index * 6 % 8)
                 let next = byte + 1 < bytes.count ? Int(bytes[byte + 1]) : 0
                 registers[index] = UInt8((Int(bytes[byte]) | next << 8) >> shift & 63)
             }
         case 1:
-            guard decode(runs: bytes[Self.header...]) else { return nil }
+            guard decode(runs: bytes[Self.headerSize...]) else { return nil }
         default: return nil
         }
     }
@@ -128,25 +128,25 @@ extension HyperLogLog {
                 guard index < runs.endIndex else { return false }
                 length = (code & 63) << 8 + Int(runs[index]) + 1
             }
-            guard register + length <= Self.count else { return false }
+            guard register + length <= Self.registerCount else { return false }
             for _ in 0..<length {
                 registers[register] = value
                 register += 1
             }
             index += 1
         }
-        return register == Self.count
+        return register == Self.registerCount
     }
 
     func encoded() -> [UInt8] {
         // The last eight header bytes are Redis's cached cardinality; the top bit marks the cache
         // as invalid.
         let rest = [UInt8](repeating: 0, count: 10) + [0x80]
-        if let runs { return Self.mark + [1] + rest + runs }
-        var bytes = Self.mark + [0] + rest
-        bytes += [UInt8](repeating: 0, count: Self.count * 6 / 8)
+        if let runs { return Self.magic + [1] + rest + runs }
+        var bytes = Self.magic + [0] + rest
+        bytes += [UInt8](repeating: 0, count: Self.registerCount * 6 / 8)
         for (index, value) in registers.enumerated() {
-            let (byte, shift) = (Self.header + index * 6 / 8, index * 6 % 8)
+            let (byte, shift) = (Self.headerSize + index * 6 / 8, index * 6 % 8)
             bytes[byte] |= value << shift
             if shift > 2 { bytes[byte + 1] |= value >> (8 - shift) }
         }
@@ -157,11 +157,13 @@ extension HyperLogLog {
     private var runs: [UInt8]? {
         var runs: [UInt8] = []
         var start = 0
-        while start < Self.count {
+        while start < Self.registerCount {
             let value = registers[start]
-            let most = value == 0 ? Self.count : 4
+            let maxRunLength = value == 0 ? Self.registerCount : 4
             var end = start + 1
-            while end < Self.count, end - start < most, registers[end] == value { end += 1 }
+            while end < Self.registerCount, end - start < maxRunLength, registers[end] == value {
+                end += 1
+            }
             let length = end - start - 1
             switch value {
             case 0 where length < 64: runs.append(UInt8(length))
@@ -169,65 +171,70 @@ extension HyperLogLog {
             case 1...32: runs.append(0x80 | (value - 1) << 2 | UInt8(length))
             default: return nil
             }
-            guard runs.count <= Self.longestSparse else { return nil }
+            guard runs.count <= Self.maxSparseSize else { return nil }
             start = end
         }
         return runs
     }
 }
 
-extension Workspace {
-    static let estimateCommands: [ProgramCommand] = [
-        ProgramCommand(
+extension TransactionContext {
+    static let hyperLogLogCommands: [MultiKeyCommand] = [
+        MultiKeyCommand(
             "pfcount", -2, (1, -1, 1), "hyperloglog",
             "Returns the approximate cardinality of the union of HyperLogLogs.", write: false
         ) {
-            (space, words) throws(OperationError) in
-            .integer(try merged(&space, words.rest(1)).estimate)
+            (transaction, arguments) throws(CommandFailure) in
+            .integer(try merged(&transaction, arguments.rest(1)).estimate)
         },
-        ProgramCommand(
-            "pfmerge", -2, (1, -1, 1), "hyperloglog", "Merges HyperLogLogs into the destination key."
+        MultiKeyCommand(
+            "pfmerge", -2, (1, -1, 1), "hyperloglog",
+            "Merges HyperLogLogs into the destination key."
         ) {
-            (space, words) throws(OperationError) in
-            let sum = try merged(&space, words.rest(1))
-            var value = try space.value(of: try words[1]) ?? StoredValue([])
+            (transaction, arguments) throws(CommandFailure) in
+            let sum = try merged(&transaction, arguments.rest(1))
+            var value = try transaction.value(of: try arguments[1]) ?? StoredValue([])
             value.bytes = sum.encoded()
-            try space.set(try words[1], to: value)
+            try transaction.set(try arguments[1], to: value)
             return .ok
         },
     ]
 
     private static func merged(
-        _ space: inout Workspace, _ keys: ArraySlice<[UInt8]>
-    ) throws(OperationError) -> HyperLogLog {
-        try space.prepare(keys.map { Key($0) })
+        _ transaction: inout TransactionContext, _ keys: ArraySlice<[UInt8]>
+    ) throws(CommandFailure) -> HyperLogLog {
+        try transaction.prepare(keys.map { Key($0) })
         var sum = HyperLogLog()
         for key in keys {
-            if let other = try Operation.estimate(try space.value(of: key)) { sum.merge(other) }
+            if let other = try AtomicCommand.hyperLogLog(try transaction.value(of: key)) {
+                sum.merge(other)
+            }
         }
         return sum
     }
 }
 
-extension Operation {
-    static let estimates: [OperationCommand] = [
+extension AtomicCommand {
+    static let hyperLogLogCommands: [CommandDefinition] = [
         .writes("pfadd", -2, "hyperloglog", "Adds elements to a HyperLogLog.") {
-            (value, words, _) throws(OperationError) in
-            var estimate = try estimate(value)
-            var hasChanged = estimate == nil
-            var counted = estimate ?? HyperLogLog()
-            for element in words.rest(1) where counted.add(element) { hasChanged = true }
+            (value, arguments, _) throws(CommandFailure) in
+            var hyperLogLog = try hyperLogLog(value)
+            var hasChanged = hyperLogLog == nil
+            var updated = hyperLogLog ?? HyperLogLog()
+            for element in arguments.rest(1) where updated.add(element) { hasChanged = true }
             guard hasChanged else { return .flag(false) }
-            estimate = counted
-            value = StoredValue(counted.encoded(), expiry: value?.expiry)
+            hyperLogLog = updated
+            value = StoredValue(updated.encoded(), expiry: value?.expiry)
             return .flag(true)
         }
     ]
 
-    fileprivate static func estimate(_ value: StoredValue?) throws(OperationError) -> HyperLogLog? {
-        guard let value = try text(value) else { return nil }
+    fileprivate static func hyperLogLog(_ value: StoredValue?) throws(CommandFailure)
+        -> HyperLogLog?
+    {
+        guard let value = try stringValue(value) else { return nil }
         guard let estimate = HyperLogLog(decoding: value.bytes) else {
-            throw OperationError(text: "WRONGTYPE Key is not a valid HyperLogLog string value.")
+            throw CommandFailure(text: "WRONGTYPE Key is not a valid HyperLogLog string value.")
         }
         return estimate
     }

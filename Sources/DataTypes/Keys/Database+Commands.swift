@@ -15,32 +15,32 @@ extension Database {
     /// Returns the command with the database's prefix added to the arguments at the given
     /// positions.
     package static func translated(
-        _ command: [[UInt8]], at places: [Int], to number: Int
+        _ command: [[UInt8]], at positions: [Int], to number: Int
     ) -> [[UInt8]] {
         guard number > 0 else { return command }
         var command = command
-        for place in places { command[place] = prefix(number) + command[place] }
+        for position in positions { command[position] = prefix(number) + command[position] }
         return command
     }
 
     /// Removes the database's prefix from the key names in a reply, as returned by commands such as
     /// BLPOP and XREAD.
-    package static func translated(_ reply: OperationReply, from number: Int) -> OperationReply {
+    package static func translated(_ reply: CommandReply, from number: Int) -> CommandReply {
         guard number > 0 else { return reply }
         switch reply {
         case .array(var replies):
-            if !replies.isEmpty { replies[0] = named(replies[0], in: number) }
+            if !replies.isEmpty { replies[0] = removingPrefix(replies[0], in: number) }
             return .array(replies)
         case .streams(var replies):
             for index in stride(from: 0, to: replies.count, by: 2) {
-                replies[index] = named(replies[index], in: number)
+                replies[index] = removingPrefix(replies[index], in: number)
             }
             return .streams(replies)
         default: return reply
         }
     }
 
-    private static func named(_ reply: OperationReply, in number: Int) -> OperationReply {
+    private static func removingPrefix(_ reply: CommandReply, in number: Int) -> CommandReply {
         guard case .bytes(let key) = reply, let name = name(of: key, in: number) else {
             return reply
         }

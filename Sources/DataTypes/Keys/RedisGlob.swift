@@ -11,7 +11,7 @@ package enum RedisGlob {
             if p < pattern.endIndex, pattern[p] == UInt8(ascii: "*") {
                 star = (p + 1, t)
                 p += 1
-            } else if p < pattern.endIndex, let next = step(pattern, p, text[t]) {
+            } else if p < pattern.endIndex, let next = matchToken(pattern, p, text[t]) {
                 p = next
                 t += 1
             } else if let last = star {
@@ -28,17 +28,19 @@ package enum RedisGlob {
 
     /// Returns the index after the pattern token at `p` if that token matches `byte`, otherwise
     /// nil.
-    private static func step(_ pattern: ArraySlice<UInt8>, _ p: Int, _ byte: UInt8) -> Int? {
+    private static func matchToken(_ pattern: ArraySlice<UInt8>, _ p: Int, _ byte: UInt8) -> Int? {
         switch pattern[p] {
         case UInt8(ascii: "?"): return p + 1
-        case UInt8(ascii: "["): return set(pattern, p + 1, byte)
+        case UInt8(ascii: "["): return matchClass(pattern, p + 1, byte)
         case UInt8(ascii: "\\") where p + 1 < pattern.endIndex:
             return pattern[p + 1] == byte ? p + 2 : nil
         default: return pattern[p] == byte ? p + 1 : nil
         }
     }
 
-    private static func set(_ pattern: ArraySlice<UInt8>, _ start: Int, _ byte: UInt8) -> Int? {
+    private static func matchClass(_ pattern: ArraySlice<UInt8>, _ start: Int, _ byte: UInt8)
+        -> Int?
+    {
         var p = start
         let negated = p < pattern.endIndex && pattern[p] == UInt8(ascii: "^")
         if negated { p += 1 }

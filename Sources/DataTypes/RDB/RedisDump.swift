@@ -7,14 +7,14 @@ import GrepvineDistCore
 /// The format was derived from the files that Redis and Valkey write.
 struct RedisDump {
     /// The RDB type codes. All of them can be decoded; only the plain encodings are written.
-    private enum Kind: UInt8 {
+    private enum ObjectType: UInt8 {
         case string = 0
         case list = 1
         case set = 2
         case hash = 4
         case sortedSet = 5
         case listOfZiplist = 10
-        case setOfIntegers = 11
+        case intset = 11
         case sortedSetOfZiplist = 12
         case hashOfZiplist = 13
         case quicklist = 14
@@ -30,11 +30,11 @@ struct RedisDump {
     private static let version: UInt16 = 9
 
     private var reader: ByteReader
-    private let longest: Int
+    private let maxSize: Int
 
-    private init(_ bytes: ArraySlice<UInt8>, longest: Int) {
+    private init(_ bytes: ArraySlice<UInt8>, maxSize: Int) {
         reader = ByteReader(bytes)
-        self.longest = longest
+        self.maxSize = maxSize
     }
 
     /// Returns the DUMP payload for a value, or nil for a stream.
@@ -42,15 +42,15 @@ struct RedisDump {
         var bytes = ByteWriter(capacity: value.bytes.count + 32)
         let elements = value.contentType.isCollection ? CollectionText.decode(value.bytes) : []
         switch value.contentType {
-        case .stream, .longStream: return nil
+        case .stream, .chunkedStream: return nil
         case .list, .set:
-            let kind = value.contentType == .list ? Kind.list : .set
+            let kind = value.contentType == .list ? ObjectType.list : .set
             bytes.write(kind.rawValue)
             write(count: elements.count, to: &bytes)
             for element in elements { write(element.name, to: &bytes) }
         case .hash:
             let hasExpiries = elements.contains { $0.expiry != nil }
-            bytes.write((hasExpiries ? Kind.hashWithExpiries : .hash).rawValue)
+            bytes.write((hasExpiries ? ObjectType.hashWithExpiries : .hash).rawValue)
             write(count: elements.count, to: &bytes)
             for element in elements {
                 write(element.name, to: &bytes)
@@ -60,14 +60,14 @@ struct RedisDump {
                 }
             }
         case .sortedSet:
-            bytes.write(Kind.sortedSet.rawValue)
+            bytes.write(ObjectType.sortedSet.rawValue)
             write(count: elements.count, to: &bytes)
             for element in elements {
                 write(element.name, to: &bytes)
-                bytes.write((Operation.number(element.value ?? []) ?? 0).bitPattern)
+                bytes.write((AtomicCommand.parseDouble(element.value ?? []) ?? 0).bitPattern)
             }
         default:
-            bytes.write(Kind.string.rawValue)
+            bytes.write(ObjectType.string.rawValue)
             write(value.bytes, to: &bytes)
         }
         bytes.write(version)
@@ -87,28 +87,28 @@ struct RedisDump {
 
     /// Decodes a DUMP payload. Returns nil if it is corrupt, of an unsupported type, or larger than
     /// `maxSize`.
-    static func decode(_ bytes: [UInt8], longest: Int) -> StoredValue? {
+    static func decode(_ bytes: [UInt8], maxSize: Int) -> StoredValue? {
         guard bytes.count > 10 else { return nil }
         var trailer = ByteReader(bytes.suffix(8))
         guard trailer.readUInt64() == CRC64.checksum(bytes.dropLast(8)),
-            let kind = Kind(rawValue: bytes[0])
+            let kind = ObjectType(rawValue: bytes[0])
         else { return nil }
-        var dump = RedisDump(bytes[1..<bytes.count - 10], longest: longest)
+        var dump = RedisDump(bytes[1..<bytes.count - 10], maxSize: maxSize)
         guard let value = dump.value(kind), dump.reader.remaining == 0,
-            value.bytes.count <= longest
+            value.bytes.count <= maxSize
         else { return nil }
         return value
     }
 
-    private mutating func value(_ kind: Kind) -> StoredValue? {
+    private mutating func value(_ kind: ObjectType) -> StoredValue? {
         switch kind {
         case .string: return string().map { StoredValue($0) }
-        case .list: return names().flatMap { collection($0.map { Element($0) }, .list) }
-        case .set: return names().flatMap { collection($0.map { Element($0) }, .set) }
+        case .list: return strings().flatMap { collection($0.map { CollectionElement($0) }, .list) }
+        case .set: return strings().flatMap { collection($0.map { CollectionElement($0) }, .set) }
         case .hash, .hashWithExpiries, .sortedSet: return pairs(kind)
-        case .setOfIntegers:
+        case .intset:
             return string().flatMap(Self.integers).flatMap {
-                collection($0.map { Element($0) }, .set)
+                collection($0.map { CollectionElement($0) }, .set)
             }
         case .setOfListpack: return packed(Listpack.elements, .set)
         case .listOfZiplist: return packed(Ziplist.elements, .list)
@@ -120,23 +120,23 @@ struct RedisDump {
         }
     }
 
-    private func collection(_ elements: [Element], _ type: ContentType) -> StoredValue? {
+    private func collection(_ elements: [CollectionElement], _ type: ContentType) -> StoredValue? {
         guard !elements.isEmpty else { return nil }
         guard type == .sortedSet else {
             return StoredValue(CollectionText.encode(elements), type)
         }
         var value: StoredValue?
-        var members: [Scored] = []
+        var members: [ScoredMember] = []
         for element in elements {
-            guard let score = Operation.number(element.value ?? []) else { return nil }
-            members.append(Scored(member: element.name, score: score))
+            guard let score = AtomicCommand.parseDouble(element.value ?? []) else { return nil }
+            members.append(ScoredMember(member: element.name, score: score))
         }
         guard Set(members.map(\.member)).count == members.count else { return nil }
-        Operation.store(members, in: &value)
+        AtomicCommand.store(members, in: &value)
         return value
     }
 
-    private mutating func names() -> [[UInt8]]? {
+    private mutating func strings() -> [[UInt8]]? {
         guard let count = length() else { return nil }
         var names: [[UInt8]] = []
         for _ in 0..<count {
@@ -146,20 +146,20 @@ struct RedisDump {
         return names
     }
 
-    private mutating func pairs(_ kind: Kind) -> StoredValue? {
+    private mutating func pairs(_ kind: ObjectType) -> StoredValue? {
         guard let count = length() else { return nil }
-        var elements: [Element] = []
+        var elements: [CollectionElement] = []
         for _ in 0..<count {
             guard let name = string() else { return nil }
             if kind == .sortedSet {
                 guard let bits = reader.readUInt64() else { return nil }
                 let score = Double(bitPattern: bits)
                 guard !score.isNaN else { return nil }
-                elements.append(Element(name, Array(score.shortest.utf8)))
+                elements.append(CollectionElement(name, Array(score.shortestText.utf8)))
                 continue
             }
             guard let value = string() else { return nil }
-            var element = Element(name, value)
+            var element = CollectionElement(name, value)
             if kind == .hashWithExpiries {
                 guard let time = reader.readUInt64().map({ Int64(bitPattern: $0) }) else {
                     return nil
@@ -176,19 +176,21 @@ struct RedisDump {
     ) -> StoredValue? {
         guard let parts = string().flatMap(decode) else { return nil }
         guard type == .hash || type == .sortedSet else {
-            return collection(parts.map { Element($0) }, type)
+            return collection(parts.map { CollectionElement($0) }, type)
         }
         guard parts.count % 2 == 0 else { return nil }
         return collection(
-            stride(from: 0, to: parts.count, by: 2).map { Element(parts[$0], parts[$0 + 1]) },
+            stride(from: 0, to: parts.count, by: 2).map {
+                CollectionElement(parts[$0], parts[$0 + 1])
+            },
             type)
     }
 
     /// Decodes a quicklist, whose nodes each hold one large element or a ziplist or listpack of
     /// small ones.
-    private mutating func quicklist(_ kind: Kind) -> StoredValue? {
+    private mutating func quicklist(_ kind: ObjectType) -> StoredValue? {
         guard let count = length() else { return nil }
-        var elements: [Element] = []
+        var elements: [CollectionElement] = []
         for _ in 0..<count {
             var isPlain = false
             if kind == .quicklistOfListpacks {
@@ -200,7 +202,7 @@ struct RedisDump {
                 isPlain
                 ? [node] : kind == .quicklist ? Ziplist.elements(node) : Listpack.elements(node)
             guard let parts else { return nil }
-            elements += parts.map { Element($0) }
+            elements += parts.map { CollectionElement($0) }
         }
         return collection(elements, .list)
     }
@@ -214,17 +216,17 @@ struct RedisDump {
     }
 
     private mutating func length() -> Int? {
-        guard case .count(let count)? = head() else { return nil }
+        guard case .count(let count)? = lengthPrefix() else { return nil }
         return count
     }
 
-    private enum Head {
+    private enum LengthPrefix {
         case count(Int)
         /// A special string encoding: 0 to 2 for integers, 3 for LZF compression.
-        case special(UInt8)
+        case specialEncoding(UInt8)
     }
 
-    private mutating func head() -> Head? {
+    private mutating func lengthPrefix() -> LengthPrefix? {
         guard let first = reader.readUInt8() else { return nil }
         switch first >> 6 {
         case 0: return .count(Int(first & 63))
@@ -232,20 +234,20 @@ struct RedisDump {
         case 2 where first == 0x80: return reader.readUInt32().map { .count(Int($0.byteSwapped)) }
         case 2 where first == 0x81:
             return reader.readUInt64().flatMap { Int(exactly: $0.byteSwapped) }.map { .count($0) }
-        case 3: return .special(first & 63)
+        case 3: return .specialEncoding(first & 63)
         default: return nil
         }
     }
 
     private mutating func string() -> [UInt8]? {
-        switch head() {
+        switch lengthPrefix() {
         case .count(let count)?:
-            return count <= longest ? reader.read(count: count).map { Array($0) } : nil
-        case .special(0)?: return reader.integer(bytes: 1)
-        case .special(1)?: return reader.integer(bytes: 2)
-        case .special(2)?: return reader.integer(bytes: 4)
-        case .special(3)?:
-            guard let compressed = length(), let count = length(), count <= longest,
+            return count <= maxSize ? reader.read(count: count).map { Array($0) } : nil
+        case .specialEncoding(0)?: return reader.integer(bytes: 1)
+        case .specialEncoding(1)?: return reader.integer(bytes: 2)
+        case .specialEncoding(2)?: return reader.integer(bytes: 4)
+        case .specialEncoding(3)?:
+            guard let compressed = length(), let count = length(), count <= maxSize,
                 let bytes = reader.read(count: compressed)
             else { return nil }
             return LZF.decompress(bytes, to: count)
@@ -312,9 +314,9 @@ private enum Ziplist {
             reader.readUInt16() != nil
         else { return nil }
         var elements: [[UInt8]] = []
-        while let earlier = reader.readUInt8() {
-            guard earlier != 0xff else { return reader.remaining == 0 ? elements : nil }
-            if earlier == 0xfe, reader.readUInt32() == nil { return nil }
+        while let previousLength = reader.readUInt8() {
+            guard previousLength != 0xff else { return reader.remaining == 0 ? elements : nil }
+            if previousLength == 0xfe, reader.readUInt32() == nil { return nil }
             guard let code = reader.readUInt8(), let element = element(code, &reader) else {
                 return nil
             }
@@ -383,57 +385,57 @@ enum CRC64 {
     }
 }
 
-extension Operation {
-    static let dumps: [OperationCommand] = [
+extension AtomicCommand {
+    static let dumpCommands: [CommandDefinition] = [
         .reads("dump", 2, "generic", "Returns the value of a key serialised in RDB format.") {
-            (value, _, _) throws(OperationError) in
+            (value, _, _) throws(CommandFailure) in
             guard let value else { return .null }
             guard let dump = RedisDump.encoded(value) else {
-                throw OperationError(text: "ERR streams cannot be dumped")
+                throw CommandFailure(text: "ERR streams cannot be dumped")
             }
             return .bytes(dump)
         },
         .writes(
             "restore", -4, "generic", "Creates a key from a value serialised by DUMP."
         ) {
-            (value, words, context) throws(OperationError) in
-            let lifetime = try words.integer(1)
-            guard lifetime >= 0 else {
-                throw OperationError(text: "ERR Invalid TTL value, must be >= 0")
+            (value, arguments, context) throws(CommandFailure) in
+            let ttl = try arguments.integer(1)
+            guard ttl >= 0 else {
+                throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
             }
-            var (isReplacing, isTime) = (false, false)
+            var (isReplacing, isAbsolute) = (false, false)
             var index = 3
-            while index < words.count {
-                switch try words.option(index) {
+            while index < arguments.count {
+                switch try arguments.option(index) {
                 case "REPLACE": isReplacing = true
-                case "ABSTTL": isTime = true
+                case "ABSTTL": isAbsolute = true
                 // These eviction hints are validated and ignored.
                 case "IDLETIME", "FREQ":
                     index += 1
-                    guard try words.integer(index) >= 0 else { throw .syntax }
+                    guard try arguments.integer(index) >= 0 else { throw .syntax }
                 default: throw .syntax
                 }
                 index += 1
             }
             guard value == nil || isReplacing else {
-                throw OperationError(text: "BUSYKEY Target key name already exists.")
+                throw CommandFailure(text: "BUSYKEY Target key name already exists.")
             }
-            guard var restored = RedisDump.decode(try words[2], longest: context.longestValue)
+            guard var restored = RedisDump.decode(try arguments[2], maxSize: context.maxValueSize)
             else {
-                throw OperationError(
+                throw CommandFailure(
                     text: "ERR DUMP payload version or checksum are wrong, or its type is"
                         + " not supported")
             }
-            if lifetime > 0 {
-                let time = isTime ? 0 : context.now.milliseconds
-                let (sum, overflow) = time.addingReportingOverflow(lifetime)
+            if ttl > 0 {
+                let time = isAbsolute ? 0 : context.now.milliseconds
+                let (sum, overflow) = time.addingReportingOverflow(ttl)
                 guard !overflow else {
-                    throw OperationError(text: "ERR Invalid TTL value, must be >= 0")
+                    throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
                 }
                 restored.expiry = WallTime(milliseconds: sum)
             }
-            let isOver = restored.expiry.map { $0 <= context.now } ?? false
-            value = isOver ? nil : restored
+            let isExpired = restored.expiry.map { $0 <= context.now } ?? false
+            value = isExpired ? nil : restored
             return .ok
         },
     ]

@@ -24,12 +24,12 @@ package struct ByteReader: Sendable {
         return bytes[offset..<offset + count]
     }
 
-    package mutating func readShort() -> ArraySlice<UInt8>? {
+    package mutating func readUInt8Prefixed() -> ArraySlice<UInt8>? {
         guard let count = readUInt8() else { return nil }
         return read(count: Int(count))
     }
 
-    package mutating func readMedium() -> ArraySlice<UInt8>? {
+    package mutating func readUInt16Prefixed() -> ArraySlice<UInt8>? {
         guard let count = readUInt16() else { return nil }
         return read(count: Int(count))
     }

@@ -32,14 +32,14 @@ package struct ByteWriter: Sendable {
     }
 
     /// Writes a one-byte length followed by the bytes (at most 255).
-    package mutating func write(short blob: [UInt8]) {
+    package mutating func write(uint8Prefixed blob: [UInt8]) {
         precondition(blob.count <= 255, "field is \(blob.count) bytes, the limit is 255")
         write(UInt8(blob.count))
         write(raw: blob)
     }
 
     /// Writes a two-byte length followed by the bytes (at most 65,535).
-    package mutating func write(medium blob: [UInt8]) {
+    package mutating func write(uint16Prefixed blob: [UInt8]) {
         precondition(blob.count <= 65_535, "field is \(blob.count) bytes, the limit is 65535")
         write(UInt16(blob.count))
         write(raw: blob)

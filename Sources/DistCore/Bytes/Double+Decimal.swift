@@ -1,7 +1,7 @@
 extension Double {
     /// The shortest decimal text that round-trips, without an exponent, as Redis formats the result
     /// of INCRBYFLOAT.
-    package var decimal: String {
+    package var decimalText: String {
         guard isFinite else { return self < 0 ? "-inf" : "inf" }
         let text = description
         guard text.contains("e") else {
@@ -18,12 +18,12 @@ extension Double {
 
     /// The number as text, with an exponent where that is shorter, as Redis formats sorted set
     /// scores.
-    package var shortest: String {
-        guard isFinite, magnitude > 0 else { return decimal }
+    package var shortestText: String {
+        guard isFinite, magnitude > 0 else { return decimalText }
         let (digits, point) = parts
         let (last, exponent) = (point - digits.count, point - 1)
         let isShort = last >= 0 ? magnitude < 4e18 : last > -7 || exponent.magnitude < 4
-        guard !isShort else { return decimal }
+        guard !isShort else { return decimalText }
         let rest = digits.dropFirst()
         return (self < 0 ? "-" : "") + digits.prefix(1) + (rest.isEmpty ? "" : "." + rest)
             + "e" + (exponent < 0 ? "-" : "+") + String(exponent.magnitude)
@@ -33,14 +33,14 @@ extension Double {
     /// relative to the first digit.
     private var parts: (digits: String, point: Int) {
         let text = magnitude.description
-        let mark = text.firstIndex(of: "e") ?? text.endIndex
-        let exponent = Int(text[mark...].dropFirst()) ?? 0
-        let mantissa = text[..<mark].split(separator: ".")
-        let whole = mantissa[0].drop { $0 == "0" }
-        let part = mantissa.count > 1 ? mantissa[1] : ""
-        let zeroes = whole.isEmpty ? part.prefix { $0 == "0" }.count : 0
-        var digits = String(whole + part.dropFirst(zeroes))
+        let exponentStart = text.firstIndex(of: "e") ?? text.endIndex
+        let exponent = Int(text[exponentStart...].dropFirst()) ?? 0
+        let mantissa = text[..<exponentStart].split(separator: ".")
+        let integerPart = mantissa[0].drop { $0 == "0" }
+        let fraction = mantissa.count > 1 ? mantissa[1] : ""
+        let zeroes = integerPart.isEmpty ? fraction.prefix { $0 == "0" }.count : 0
+        var digits = String(integerPart + fraction.dropFirst(zeroes))
         while digits.last == "0" { digits.removeLast() }
-        return (digits, whole.count - zeroes + exponent)
+        return (digits, integerPart.count - zeroes + exponent)
     }
 }

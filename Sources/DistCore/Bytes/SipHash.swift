@@ -32,25 +32,25 @@ package struct SipHash {
         for (index, byte) in bytes.enumerated() {
             word |= UInt64(byte) << UInt64(index % 8 * 8)
             if index % 8 == 7 {
-                state.take(word)
+                state.compress(word)
                 word = 0
             }
         }
-        state.take(word | UInt64(truncatingIfNeeded: bytes.count) << 56)
+        state.compress(word | UInt64(truncatingIfNeeded: bytes.count) << 56)
         state.v2 ^= 0xee
-        let low = state.finish()
+        let low = state.finalize()
         state.v1 ^= 0xdd
-        return (low, state.finish())
+        return (low, state.finalize())
     }
 
-    private mutating func take(_ word: UInt64) {
+    private mutating func compress(_ word: UInt64) {
         v3 ^= word
         round()
         round()
         v0 ^= word
     }
 
-    private mutating func finish() -> UInt64 {
+    private mutating func finalize() -> UInt64 {
         for _ in 0..<4 { round() }
         return v0 ^ v1 ^ v2 ^ v3
     }

@@ -8,43 +8,43 @@ package struct CommitRecord: Hashable, Sendable {
         package let partition: Partition
         /// Distinguishes the concurrent transactions of one node. Later transactions reuse the
         /// index, and so the key.
-        package let place: UInt32
+        package let index: UInt32
         /// The first ballot of the attempt, which is unique to it.
         package let ballot: Version
 
-        package init(partition: Partition, place: UInt32, ballot: Version) {
+        package init(partition: Partition, index: UInt32, ballot: Version) {
             self.partition = partition
-            self.place = place
+            self.index = index
             self.ballot = ballot
         }
 
         package var key: Key {
-            let name = "@commit/{\(Self.tags[Int(partition.number)])}"
-            return Key(Array("\(name)\(ballot.origin.hexadecimal)-\(place)".utf8))
+            let name = "@commit/{\(Self.hashTags[Int(partition.number)])}"
+            return Key(Array("\(name)\(ballot.origin.hexadecimal)-\(index)".utf8))
         }
 
         /// For each partition, the smallest number that maps to it as a hash tag.
-        private static let tags: [Int] = {
-            var tags = Array(repeating: -1, count: Partition.count)
+        private static let hashTags: [Int] = {
+            var hashTags = Array(repeating: -1, count: Partition.count)
             var (missing, number) = (Partition.count, 0)
             while missing > 0 {
                 let partition = Int(Partition(of: Key(Array("\(number)".utf8))).number)
-                if tags[partition] < 0 {
-                    tags[partition] = number
+                if hashTags[partition] < 0 {
+                    hashTags[partition] = number
                     missing -= 1
                 }
                 number += 1
             }
-            return tags
+            return hashTags
         }()
     }
 
     /// The maximum size in bytes, chosen to fit into one frame between nodes.
-    package static let longest = 16 << 20
+    package static let maxSize = 16 << 20
 
     /// The time after which an undeleted commit record expires, long after every owner has learned
     /// the outcome.
-    package static let lifetime = Duration.seconds(24 * 3600)
+    package static let ttl = Duration.seconds(24 * 3600)
 
     package let id: ID
     /// The records to write, with their final versions.
@@ -60,7 +60,7 @@ package struct CommitRecord: Hashable, Sendable {
     package func encoded() -> [UInt8] {
         let stored = records.map { $0.encoded() }
         var bytes = ByteWriter(capacity: stored.reduce(24) { $0 + $1.count + 4 })
-        bytes.write(id.word)
+        bytes.write(id.packed)
         bytes.write(id.ballot.clock.rawValue)
         bytes.write(id.ballot.origin)
         for record in stored {
@@ -72,10 +72,10 @@ package struct CommitRecord: Hashable, Sendable {
 
     package init?(decoding bytes: [UInt8]) {
         var reader = ByteReader(bytes)
-        guard let word = reader.readUInt64(), let clock = reader.readUInt64(),
+        guard let packed = reader.readUInt64(), let clock = reader.readUInt64(),
             let origin = reader.readUInt64(),
             let id = ID(
-                word: word,
+                packed: packed,
                 ballot: Version(clock: HybridClock(rawValue: clock), origin: origin))
         else { return nil }
         var records: [Record] = []
@@ -92,13 +92,13 @@ package struct CommitRecord: Hashable, Sendable {
 extension CommitRecord.ID {
     /// The partition (high 32 bits) and index (low 32 bits), as stored in frames and commit
     /// records.
-    package var word: UInt64 { UInt64(partition.number) << 32 | UInt64(place) }
+    package var packed: UInt64 { UInt64(partition.number) << 32 | UInt64(index) }
 
     /// Unpacks an ID. Returns nil if the partition number is out of range.
-    package init?(word: UInt64, ballot: Version) {
-        guard word >> 32 < Partition.count else { return nil }
+    package init?(packed: UInt64, ballot: Version) {
+        guard packed >> 32 < Partition.count else { return nil }
         self.init(
-            partition: Partition(number: UInt16(word >> 32)),
-            place: UInt32(truncatingIfNeeded: word), ballot: ballot)
+            partition: Partition(number: UInt16(packed >> 32)),
+            index: UInt32(truncatingIfNeeded: packed), ballot: ballot)
     }
 }

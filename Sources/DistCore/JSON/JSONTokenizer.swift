@@ -121,7 +121,9 @@ package struct JSONTokenizer {
     private mutating func open(_ container: Token) throws(JSONError) -> Token {
         index += 1
         depth += 1
-        guard depth <= maxDepth else { throw failure("nesting depth exceeds the limit of \(maxDepth)") }
+        guard depth <= maxDepth else {
+            throw failure("nesting depth exceeds the limit of \(maxDepth)")
+        }
         isAtFirstItem = true
         return container
     }

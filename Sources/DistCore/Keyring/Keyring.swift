@@ -37,8 +37,10 @@ package struct Keyring: Hashable, Sendable {
         guard (1...Self.capacity).contains(keys.count), Set(keys).count == keys.count,
             keys.contains(primary), number <= 1 << 62
         else { return nil }
-        let tag = keys.reduce(Mix.fold(number ^ 0x9e37_79b9_7f4a_7c15, UInt64(primary.rawValue))) {
-            Mix.fold($0 ^ 0xd1b5_4a32_d192_ed03, UInt64($1.rawValue) ^ 0xe703_7ed1_a0b4_28db)
+        let tag = keys.reduce(
+            FastHash.fold(number ^ 0x9e37_79b9_7f4a_7c15, UInt64(primary.rawValue))
+        ) {
+            FastHash.fold($0 ^ 0xd1b5_4a32_d192_ed03, UInt64($1.rawValue) ^ 0xe703_7ed1_a0b4_28db)
         }
         version = Version(number: number, tag: tag)
         self.keys = keys
@@ -58,20 +60,20 @@ package struct KeyringChange: Hashable, Sendable {
     package var operation: Operation
     /// The keyring version that the operator saw. The change is rejected on any other version,
     /// which prevents replay attacks.
-    package var base: Keyring.Version
+    package var expectedVersion: Keyring.Version
     /// Whether to apply the change even if some members have not confirmed the current keyring.
     package var isForced: Bool
 
-    package init(_ operation: Operation, base: Keyring.Version, isForced: Bool = false) {
+    package init(_ operation: Operation, expectedVersion: Keyring.Version, isForced: Bool = false) {
         self.operation = operation
-        self.base = base
+        self.expectedVersion = expectedVersion
         self.isForced = isForced
     }
 }
 
 /// The reason that a keyring change was rejected.
-package enum KeyringRefusal: Error, Hashable, Sendable {
-    case changedMeanwhile
+package enum KeyringChangeError: Error, Hashable, Sendable {
+    case versionMismatch
     case full
     case noSuchKey(KeyID)
     case isPrimary(KeyID)
@@ -87,8 +89,8 @@ extension Keyring {
     ///   is rejected unless this list is empty or the change is forced.
     package func changed(
         by change: KeyringChange, unconfirmed: [String]
-    ) throws(KeyringRefusal) -> Keyring {
-        guard change.base == version else { throw .changedMeanwhile }
+    ) throws(KeyringChangeError) -> Keyring {
+        guard change.expectedVersion == version else { throw .versionMismatch }
         switch change.operation {
         case .add(let key):
             if keys.contains(key) { return self }
@@ -115,7 +117,7 @@ extension Keyring {
     }
 
     /// Returns a key that is also in `other`: the primary if possible, otherwise the newest.
-    package func common(with other: [KeyID]) -> KeyID? {
+    package func sharedKey(with other: [KeyID]) -> KeyID? {
         other.contains(primary) ? primary : keys.last { other.contains($0) }
     }
 }

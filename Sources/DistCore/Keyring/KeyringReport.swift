@@ -10,7 +10,7 @@ package enum KeyringRequest: Hashable, Sendable {
 /// The keyring of every node, as collected by the node that handled the request.
 package struct KeyringReport: Hashable, Sendable {
     /// How a node's keyring compares with that of the reporting node.
-    package enum Standing: String, CaseIterable, Sendable {
+    package enum SyncState: String, CaseIterable, Sendable {
         case current
         /// The node replied with a different version and is offered the newer one.
         case behind
@@ -25,17 +25,17 @@ package struct KeyringReport: Hashable, Sendable {
     }
 
     /// The keyring status of one node.
-    package struct Node: Hashable, Sendable {
+    package struct NodeStatus: Hashable, Sendable {
         package var id: NodeID
         package var name: String
-        package var standing: Standing
+        package var state: SyncState
         /// The keyring that the node last reported; nil if it has not reported yet or has none.
         package var ring: Keyring?
 
-        package init(id: NodeID, name: String, standing: Standing, ring: Keyring?) {
+        package init(id: NodeID, name: String, state: SyncState, ring: Keyring?) {
             self.id = id
             self.name = name
-            self.standing = standing
+            self.state = state
             self.ring = ring
         }
     }
@@ -43,9 +43,9 @@ package struct KeyringReport: Hashable, Sendable {
     /// The keyring of the reporting node.
     package var ring: Keyring
     /// The status of every node, starting with the reporting node.
-    package var nodes: [Node]
+    package var nodes: [NodeStatus]
 
-    package init(ring: Keyring, nodes: [Node]) {
+    package init(ring: Keyring, nodes: [NodeStatus]) {
         self.ring = ring
         self.nodes = nodes
     }

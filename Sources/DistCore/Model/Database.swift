@@ -3,10 +3,10 @@
 package enum Database {
     package static let count = 16
 
-    private static let mark = Array("@db".utf8)
+    private static let marker = Array("@db".utf8)
 
     package static func prefix(_ number: Int) -> [UInt8] {
-        number == 0 ? [] : mark + Array("\(number)/".utf8)
+        number == 0 ? [] : marker + Array("\(number)/".utf8)
     }
 
     /// Returns the key without its database prefix, or nil if it belongs to another database.
@@ -15,17 +15,17 @@ package enum Database {
             let prefix = prefix(number)
             return key.starts(with: prefix) ? Array(key.dropFirst(prefix.count)) : nil
         }
-        return isOfOther(key) ? nil : key
+        return hasDatabasePrefix(key) ? nil : key
     }
 
-    private static func isOfOther(_ key: [UInt8]) -> Bool { number(of: key) > 0 }
+    private static func hasDatabasePrefix(_ key: [UInt8]) -> Bool { number(of: key) > 0 }
 
     /// Returns the number of the database that a key belongs to.
     package static func number(of key: [UInt8]) -> Int {
-        guard key.starts(with: mark) else { return 0 }
-        let digits = key.dropFirst(mark.count).prefix { (48...57).contains($0) }
+        guard key.starts(with: marker) else { return 0 }
+        let digits = key.dropFirst(marker.count).prefix { (48...57).contains($0) }
         guard (1...2).contains(digits.count),
-            key.dropFirst(mark.count + digits.count).first == UInt8(ascii: "/")
+            key.dropFirst(marker.count + digits.count).first == UInt8(ascii: "/")
         else { return 0 }
         return digits.reduce(0) { $0 * 10 + Int($1 - 48) }
     }

@@ -9,7 +9,7 @@ package struct KeyHash: Hashable, Comparable, Sendable {
     package init(bits: UInt64) { self.bits = bits }
 
     package init(_ key: RawSpan, partition: Partition, seed: UInt64) {
-        bits = UInt64(partition.number) << 54 | Mix.hash(key, seed: seed) >> 10
+        bits = UInt64(partition.number) << 54 | FastHash.hash(key, seed: seed) >> 10
     }
 
     package var partition: Partition { Partition(number: UInt16(bits >> 54)) }
@@ -19,7 +19,7 @@ package struct KeyHash: Hashable, Comparable, Sendable {
 
 /// A fast, non-cryptographic 64-bit hash based on folded 64×64→128-bit multiplication, as in
 /// wyhash. The result is the same on every platform.
-package enum Mix {
+package enum FastHash {
     private static let first: UInt64 = 0xa076_1d64_78bd_642f
     private static let second: UInt64 = 0xe703_7ed1_a0b4_28db
     private static let third: UInt64 = 0x8ebc_6af0_9c88_c6e3
@@ -46,21 +46,21 @@ package enum Mix {
     @inline(__always)
     private static func tail(_ bytes: RawSpan, _ offset: Int) -> (UInt64, UInt64) {
         let end = bytes.byteCount
-        let left = end - offset
-        if left >= 8 { return (word(bytes, offset), word(bytes, end - 8)) }
-        if left >= 4 { return (half(bytes, offset), half(bytes, end - 4)) }
-        guard left > 0 else { return (0, 0) }
+        let remaining = end - offset
+        if remaining >= 8 { return (word(bytes, offset), word(bytes, end - 8)) }
+        if remaining >= 4 { return (half(bytes, offset), half(bytes, end - 4)) }
+        guard remaining > 0 else { return (0, 0) }
         let ends = UInt64(bytes[offset]) << 8 | UInt64(bytes[end - 1])
-        return (ends << 8 | UInt64(bytes[offset + left / 2]), 0)
+        return (ends << 8 | UInt64(bytes[offset + remaining / 2]), 0)
     }
 
     @inline(__always)
     private static func word(_ bytes: RawSpan, _ offset: Int) -> UInt64 {
-        UInt64(littleEndian: bytes.word(offset))
+        UInt64(littleEndian: bytes.loadUInt64(offset))
     }
 
     @inline(__always)
     private static func half(_ bytes: RawSpan, _ offset: Int) -> UInt64 {
-        UInt64(UInt32(littleEndian: bytes.half(offset)))
+        UInt64(UInt32(littleEndian: bytes.loadUInt32(offset)))
     }
 }

@@ -20,13 +20,13 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     public static let json = GrepvineContentType(rawValue: 2)
     /// A `MetadataRecord`: node state that is persisted in the write-ahead log and never stored
     /// under a key.
-    package static let note = GrepvineContentType(rawValue: 14)
+    package static let metadataRecord = GrepvineContentType(rawValue: 14)
     /// One chunk of a collection that is too large for a single value (`ChunkedList`,
     /// `ChunkedTable`). Grep searches it, but its key is hidden from listings.
-    package static let piece = GrepvineContentType(rawValue: 13)
+    package static let chunk = GrepvineContentType(rawValue: 13)
     /// A chunk that indexes the members of a chunked sorted set by name. Grep finds those members
     /// in the set's other chunks instead.
-    package static let pieceByName = GrepvineContentType(rawValue: 12)
+    package static let chunkByName = GrepvineContentType(rawValue: 12)
     /// A transaction's `CommitRecord`. It is hidden from grep and from key listings.
     package static let commit = GrepvineContentType(rawValue: 15)
     /// Redis collections, stored as text with one element per line.
@@ -36,40 +36,42 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     package static let sortedSet = GrepvineContentType(rawValue: 19)
     package static let stream = GrepvineContentType(rawValue: 20)
     /// Collections that are stored in chunks.
-    package static let longList = GrepvineContentType(rawValue: 21)
-    package static let longHash = GrepvineContentType(rawValue: 22)
-    package static let longSet = GrepvineContentType(rawValue: 23)
-    package static let longSortedSet = GrepvineContentType(rawValue: 24)
-    package static let longStream = GrepvineContentType(rawValue: 25)
+    package static let chunkedList = GrepvineContentType(rawValue: 21)
+    package static let chunkedHash = GrepvineContentType(rawValue: 22)
+    package static let chunkedSet = GrepvineContentType(rawValue: 23)
+    package static let chunkedSortedSet = GrepvineContentType(rawValue: 24)
+    package static let chunkedStream = GrepvineContentType(rawValue: 25)
 
     package var isCollection: Bool { rawValue >= 16 }
 
-    package var isPiece: Bool { self == .piece || self == .pieceByName }
+    package var isChunk: Bool { self == .chunk || self == .chunkByName }
 
     /// Whether this is a collection that stores most of its elements in separate chunks.
-    package var hasPieces: Bool { self == .longList || self == .longStream || isLongTable }
+    package var isChunked: Bool { self == .chunkedList || self == .chunkedStream || isChunkedTable }
 
     /// Whether this is a chunked hash, set or sorted set (`ChunkedTable`).
-    package var isLongTable: Bool { [.longHash, .longSet, .longSortedSet].contains(self) }
+    package var isChunkedTable: Bool {
+        [.chunkedHash, .chunkedSet, .chunkedSortedSet].contains(self)
+    }
 
     /// The unchunked equivalent of this type, which is the type that clients see.
-    package var whenShort: ContentType {
+    package var unchunked: ContentType {
         switch self {
-        case .longList: .list
-        case .longHash: .hash
-        case .longSet: .set
-        case .longSortedSet: .sortedSet
-        case .longStream: .stream
+        case .chunkedList: .list
+        case .chunkedHash: .hash
+        case .chunkedSet: .set
+        case .chunkedSortedSet: .sortedSet
+        case .chunkedStream: .stream
         default: self
         }
     }
 
     /// The type as TYPE and SCAN distinguish it: the unchunked tag for a collection, and 0 for all
     /// string types.
-    package var kind: UInt8 { isCollection ? whenShort.rawValue : 0 }
+    package var kind: UInt8 { isCollection ? unchunked.rawValue : 0 }
 
     /// Whether keys of this type are internal and omitted from key listings.
-    package var isHidden: Bool { self == .commit || isPiece }
+    package var isHidden: Bool { self == .commit || isChunk }
 }
 
 /// One version of one key: the unit of storage, replication and last-write-wins merging.
@@ -121,7 +123,7 @@ package enum RecordLayout {
     /// Offset of a 16-bit field with the partition number in the low 10 bits and flags above.
     package static let flags = 26
     package static let contentType = 28
-    package static let header = 29
+    package static let headerSize = 29
 
     static let partitionBits: UInt16 = 0x3ff
     package static let isTombstone: UInt16 = 1 << 10
@@ -129,11 +131,11 @@ package enum RecordLayout {
     package static let expires: UInt16 = 1 << 11
     /// Flag, used only in memory: the value was spilled to disk. The stub holds the header, key and
     /// expiry time, followed by the location of the full record.
-    package static let isHead: UInt16 = 1 << 12
+    package static let isStub: UInt16 = 1 << 12
 
     /// The encoded size of a record in bytes, including padding.
     package static func size(keyLength: Int, valueLength: Int, expires: Bool) -> Int {
-        (header + keyLength + (expires ? 8 : 0) + valueLength + 1 + 7) & ~7
+        (headerSize + keyLength + (expires ? 8 : 0) + valueLength + 1 + 7) & ~7
     }
 
     /// Builds the `flags` field of a full record (not a stub).
@@ -148,7 +150,7 @@ package enum RecordLayout {
 
     /// Whether `flags` is valid for a full record: no unknown bits are set, and a tombstone has no
     /// value.
-    package static func mayBe(_ flags: UInt16, hasValue: Bool) -> Bool {
+    package static func areValidFlags(_ flags: UInt16, hasValue: Bool) -> Bool {
         flags & ~(partitionBits | isTombstone | expires) == 0
             && (flags & isTombstone == 0 || !hasValue)
     }

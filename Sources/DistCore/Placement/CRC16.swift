@@ -13,9 +13,9 @@ enum CRC16 {
         var (state, offset) = head(bytes)
         var braces = braces(state)
         while offset < count {
-            let word = UInt64(bigEndian: bytes.word(offset))
+            let word = UInt64(bigEndian: bytes.loadUInt64(offset))
             braces |= Self.braces(word)
-            state = lowered(state) ^ word
+            state = timesX64(state) ^ word
             offset += 8
         }
         return (reduced(state), braces != 0)
@@ -28,11 +28,11 @@ enum CRC16 {
         let count = bytes.byteCount
         if count >= 8 {
             let odd = (count &- 1) & 7 &+ 1
-            return (UInt64(bigEndian: bytes.word(0)) &>> UInt64(64 - 8 * odd), odd)
+            return (UInt64(bigEndian: bytes.loadUInt64(0)) &>> UInt64(64 - 8 * odd), odd)
         }
         if count >= 4 {
-            let first = UInt64(UInt32(bigEndian: bytes.half(0)))
-            let last = UInt64(UInt32(bigEndian: bytes.half(count - 4)))
+            let first = UInt64(UInt32(bigEndian: bytes.loadUInt32(0)))
+            let last = UInt64(UInt32(bigEndian: bytes.loadUInt32(count - 4)))
             return (first &<< UInt64(8 * (count - 4)) | last, count)
         }
         var head: UInt64 = 0
@@ -50,7 +50,7 @@ enum CRC16 {
     /// Returns state·x⁶⁴, reduced modulo P to 64 bits. Bits that overflow in the shifts are reduced
     /// again; `high` is the sum of all those reductions, with cancelling terms omitted.
     @inline(__always)
-    private static func lowered(_ state: UInt64) -> UInt64 {
+    private static func timesX64(_ state: UInt64) -> UInt64 {
         let high = state ^ state &>> 16 ^ (state &>> 32 ^ state &>> 44) ^ state &>> 48
         return high ^ high &<< 20 ^ high &<< 48
     }
@@ -61,12 +61,12 @@ enum CRC16 {
         let top = UInt32(truncatingIfNeeded: state &>> 32)
         let high = top ^ top &>> 8 ^ (top &>> 16 ^ top &>> 22) ^ top &>> 24
         let word = UInt32(truncatingIfNeeded: state) ^ high ^ (high &<< 10 ^ high &<< 24)
-        return shifted(shifted(UInt16(word &>> 16)) ^ UInt16(truncatingIfNeeded: word))
+        return timesX16(timesX16(UInt16(word &>> 16)) ^ UInt16(truncatingIfNeeded: word))
     }
 
     /// Returns state·x¹⁶ mod P for a 16-bit state.
     @inline(__always)
-    private static func shifted(_ state: UInt16) -> UInt16 {
+    private static func timesX16(_ state: UInt16) -> UInt16 {
         let wide = UInt32(state)
         let high = wide ^ wide &>> 4 ^ (wide &>> 8 ^ wide &>> 11) ^ wide &>> 12
         return UInt16(truncatingIfNeeded: high ^ (high &<< 5 ^ high &<< 12))

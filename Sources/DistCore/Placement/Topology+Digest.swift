@@ -13,7 +13,7 @@ extension Topology {
         writer.write(UInt64(members.count))
         for member in members { writer.write(member) }
         for owner in ownerTable { writer.write(owner) }
-        return unsafe Mix.hash(writer.bytes.span.bytes, seed: 0xc0ac_29b7_c97c_50dd)
+        return unsafe FastHash.hash(writer.bytes.span.bytes, seed: 0xc0ac_29b7_c97c_50dd)
     }
 }
 

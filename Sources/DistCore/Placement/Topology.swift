@@ -42,7 +42,7 @@ package struct Topology: Hashable, Sendable {
     }
 
     /// Creates the first topology of a cluster (P5). Requires at least one member and distinct IDs.
-    package static func forming(
+    package static func initial(
         cluster: String, clusterID: NodeID, members: [Member], replicas: Int
     ) -> Topology {
         planned(
@@ -66,8 +66,9 @@ package struct Topology: Hashable, Sendable {
             cluster: cluster, clusterID: clusterID, epoch: (old?.epoch ?? 0) + 1,
             replicas: replicas, members: members, ownerTable: table)
         guard let topology else {
-            preconditionFailure("placement produced an invalid topology for \(members.count) members and"
-                + " \(replicas) replicas")
+            preconditionFailure(
+                "placement produced an invalid topology for \(members.count) members and"
+                    + " \(replicas) replicas")
         }
         return topology
     }
@@ -75,9 +76,9 @@ package struct Topology: Hashable, Sendable {
     /// Whether every entry is a valid member index and no partition lists an owner twice.
     private static func areDistinct(_ table: [UInt16], width: Int, members: Int) -> Bool {
         for start in stride(from: 0, to: table.count, by: width) {
-            for place in start..<start + width {
-                guard table[place] < members else { return false }
-                for other in start..<place where table[other] == table[place] { return false }
+            for index in start..<start + width {
+                guard table[index] < members else { return false }
+                for other in start..<index where table[other] == table[index] { return false }
             }
         }
         return true
@@ -129,7 +130,7 @@ extension Topology {
 
     private func isOwner(_ position: Int, of partition: Partition) -> Bool {
         let start = Int(partition.number) * ownersPerPartition
-        for place in start..<start + ownersPerPartition where ownerTable[place] == position {
+        for index in start..<start + ownersPerPartition where ownerTable[index] == position {
             return true
         }
         return false

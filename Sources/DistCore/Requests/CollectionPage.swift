@@ -1,9 +1,9 @@
 /// The reply to a `CollectionRead`: consecutive bytes of the collection's text.
 package struct CollectionPage: Hashable, Sendable {
     /// The reply instead of a page when a chunk is missing or the key has no root any more.
-    package static let staleRoot = OperationReply.status("stale root")
+    package static let staleRoot = CommandReply.status("stale root")
     /// The reply instead of a page when the value has a root's content type but is not a root.
-    package static let invalidRoot = OperationReply.status("invalid root")
+    package static let invalidRoot = CommandReply.status("invalid root")
 
     package let bytes: [UInt8]
     /// The cursor of the next page; nil on the last page.
@@ -17,8 +17,8 @@ package struct CollectionPage: Hashable, Sendable {
         self.root = root
     }
 
-    package var reply: OperationReply {
-        var fields: [OperationReply] = [.bytes(bytes), next.map { .count($0) } ?? .null]
+    package var reply: CommandReply {
+        var fields: [CommandReply] = [.bytes(bytes), next.map { .count($0) } ?? .null]
         if let root {
             fields += [
                 .bytes(root.value), .count(Int(root.contentType.rawValue)),
@@ -30,7 +30,7 @@ package struct CollectionPage: Hashable, Sendable {
     }
 
     /// Decodes a page. Returns nil if the reply is not one.
-    package init?(_ reply: OperationReply) {
+    package init?(_ reply: CommandReply) {
         let fields = reply.elements
         guard fields.count == 2 || fields.count == 6, case .bytes(let bytes) = fields[0] else {
             return nil
@@ -46,7 +46,7 @@ package struct CollectionPage: Hashable, Sendable {
             expiry: Self.integer(fields[5]).map { WallTime(milliseconds: $0) }, mayBeStale: false)
     }
 
-    private static func integer(_ field: OperationReply) -> Int64? {
+    private static func integer(_ field: CommandReply) -> Int64? {
         if case .integer(let number) = field { number } else { nil }
     }
 }

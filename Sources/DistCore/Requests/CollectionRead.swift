@@ -36,8 +36,8 @@ package struct CollectionRead: Hashable, Sendable {
     }
 
     /// Parses an atomic command. Returns nil for any other command, and for invalid arguments.
-    package init?(_ command: Operation) {
-        let arguments = command.words
+    package init?(_ command: AtomicCommand) {
+        let arguments = command.arguments
         guard command.isCollectionRead, arguments.count == 3 || arguments.count == 5,
             let cursor = Self.number(arguments[1]), let maxBytes = Self.number(arguments[2])
         else { return nil }
@@ -49,9 +49,9 @@ package struct CollectionRead: Hashable, Sendable {
         self.init(root: root, cursor: cursor, maxBytes: maxBytes)
     }
 
-    package var command: Operation {
+    package var command: AtomicCommand {
         let rootArguments = root.map { [[$0.contentType.rawValue], $0.bytes] } ?? []
-        return Operation(
+        return AtomicCommand(
             [Self.name, Array("\(cursor)".utf8), Array("\(maxBytes)".utf8)] + rootArguments)
     }
 
@@ -60,6 +60,6 @@ package struct CollectionRead: Hashable, Sendable {
     }
 }
 
-extension Operation {
-    package var isCollectionRead: Bool { words.first == CollectionRead.name }
+extension AtomicCommand {
+    package var isCollectionRead: Bool { arguments.first == CollectionRead.name }
 }

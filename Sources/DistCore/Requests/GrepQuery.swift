@@ -23,7 +23,7 @@ public struct GrepQuery: Hashable, Sendable {
         /// The matching lines and their context.
         case lines = 0
         /// Only the number of matching lines in each document (`-c`).
-        case counts = 1
+        case lineCounts = 1
         /// Only the keys of documents that have a matching line (`-l`).
         case keys = 2
         /// Only the number of matches in each document, counting every match on a line
@@ -35,17 +35,17 @@ public struct GrepQuery: Hashable, Sendable {
 
     /// How to search binary documents, which are those that contain a NUL byte. The modes follow
     /// ripgrep.
-    public enum Binary: UInt8, Sendable {
+    public enum BinaryMode: UInt8, Sendable {
         /// Searches binary documents as if they were text (`-a`).
-        case isText = 0
+        case text = 0
         /// Stops searching a document when a NUL byte is detected. This is ripgrep's default for
         /// files that it finds in a directory.
-        case isSkipped = 1
+        case skip = 1
         /// Treats NUL as a line terminator, and reports only that a match exists after it, not the
         /// line (`--binary`). This is ripgrep's default for files named on the command line.
-        case isReported = 2
+        case report = 2
         /// Treats NUL as an ordinary line terminator and returns all matching lines.
-        case endsLines = 3
+        case splitAtNUL = 3
     }
 
     /// The regular expression to search for, or a literal string if `options.isLiteral` is set.
@@ -55,11 +55,11 @@ public struct GrepQuery: Hashable, Sendable {
     /// The information to return for each document. The default is `lines`.
     public var output = Output.lines
     /// How to search documents that contain a NUL byte. The default is `text`.
-    public var binary = Binary.isText
+    public var binary = BinaryMode.text
     /// The number of context lines before each matching line (`-B`). The default is 0.
-    public var before = 0
+    public var contextBefore = 0
     /// The number of context lines after each matching line (`-A`). The default is 0.
-    public var after = 0
+    public var contextAfter = 0
     /// Restricts the search to keys that begin with these bytes. The default, an empty prefix,
     /// selects all keys.
     public var keyPrefix: [UInt8] = []
@@ -79,12 +79,12 @@ public struct GrepQuery: Hashable, Sendable {
     public var maxBytes: Int?
     /// The approximate maximum size of a page's hits in bytes. The page ends, with a cursor, before
     /// the first document that would exceed it. The default, nil, sets no limit.
-    public var maxAnswer: Int?
+    public var maxReplyBytes: Int?
     /// Versions that the search must reflect, for read-your-writes consistency. Each partition is
     /// searched on a replica that has these versions or newer ones, or else is reported as `stale`.
     /// The list may change between pages. It is limited by `maxKeyVersions` and
     /// `maxKeyVersionBytes`.
-    public var atLeast: [Seen] = []
+    public var atLeast: [KeyVersion] = []
 
     /// Creates a query for `pattern` with default settings.
     public init(_ pattern: String) { self.pattern = pattern }
@@ -92,7 +92,7 @@ public struct GrepQuery: Hashable, Sendable {
 
 extension GrepQuery {
     /// A key and a version of it that the client has read or written. See `GrepQuery.atLeast`.
-    public struct Seen: Hashable, Sendable {
+    public struct KeyVersion: Hashable, Sendable {
         /// The key that was read or written.
         public var key: GrepvineKey
         /// The minimum version of the key that the search must reflect.
@@ -106,33 +106,34 @@ extension GrepQuery {
 
         /// Parses `KEY=VERSION`, splitting at the last `=` because only the key may contain one.
         package init?(_ text: [UInt8]) {
-            guard let place = text.lastIndex(of: UInt8(ascii: "=")),
-                (1...Key.longest).contains(place),
-                let version = Version(String(decoding: text[(place + 1)...], as: UTF8.self))
+            guard let separatorIndex = text.lastIndex(of: UInt8(ascii: "=")),
+                (1...Key.maxLength).contains(separatorIndex),
+                let version = Version(
+                    String(decoding: text[(separatorIndex + 1)...], as: UTF8.self))
             else { return nil }
-            self.init(Key(Array(text[..<place])), version)
+            self.init(Key(Array(text[..<separatorIndex])), version)
         }
     }
 
     /// The maximum number of elements in `atLeast`: 10,000. Replicas look up every one of them.
-    public static let mostSeen = 10_000
+    public static let maxKeyVersions = 10_000
     /// The maximum total length of the keys in `atLeast`: 1 MiB.
-    public static let mostSeenBytes = 1 << 20
+    public static let maxKeyVersionBytes = 1 << 20
 
     /// Throws a `tooLarge` failure if `atLeast` exceeds either of its limits.
-    package func checkSeen() throws(Failure) {
-        guard atLeast.count <= Self.mostSeen else {
+    package func checkKeyVersionLimits() throws(Failure) {
+        guard atLeast.count <= Self.maxKeyVersions else {
             throw Failure(
                 .tooLarge,
                 "the query requires \(atLeast.count) key versions, the limit is"
-                    + " \(Self.mostSeen); nothing was searched")
+                    + " \(Self.maxKeyVersions); nothing was searched")
         }
         let bytes = atLeast.reduce(0) { $0 + $1.key.bytes.count }
-        guard bytes <= Self.mostSeenBytes else {
+        guard bytes <= Self.maxKeyVersionBytes else {
             throw Failure(
                 .tooLarge,
                 "the keys of the query's required versions total \(bytes) bytes, the"
-                    + " limit is \(Self.mostSeenBytes); nothing was searched")
+                    + " limit is \(Self.maxKeyVersionBytes); nothing was searched")
         }
     }
 }
@@ -157,9 +158,9 @@ public struct GrepFilter: Hashable, Sendable {
     public var jsonPath: String?
 
     /// The maximum number of `globs`: 64.
-    public static let mostGlobs = 64
+    public static let maxGlobs = 64
     /// The maximum length of each glob and of `jsonPath`: 1,024 bytes of UTF-8.
-    public static let longestText = 1024
+    public static let maxTextLength = 1024
 
     /// Creates a filter that selects every document.
     public init() {}
@@ -170,7 +171,7 @@ public struct GrepFilter: Hashable, Sendable {
 /// that here.
 public struct GrepSummary: Hashable, Sendable {
     /// A reason that a grep's results are incomplete.
-    public enum Reason: UInt8, CaseIterable, Hashable, Sendable {
+    public enum IncompleteReason: UInt8, CaseIterable, Hashable, Sendable {
         /// A partition had no reachable replica that was in sync.
         case unreachable = 0
         /// The query timed out.
@@ -204,9 +205,11 @@ public struct GrepSummary: Hashable, Sendable {
     /// The number of partitions, out of 1,024, that were not searched completely.
     public var missingPartitions: Int { missing.count }
     /// The reasons that the results are incomplete; empty if they are complete.
-    public var reasons: Set<Reason> = []
+    public var reasons: Set<IncompleteReason> = []
     /// The names of `reasons`, in the order of `IncompleteReason.allCases`.
-    public var reasonNames: [String] { Reason.allCases.filter(reasons.contains).map(\.name) }
+    public var reasonNames: [String] {
+        IncompleteReason.allCases.filter(reasons.contains).map(\.name)
+    }
     /// Whether the query timed out before the search finished.
     public var deadlinePassed: Bool { reasons.contains(.deadline) }
     /// Whether the page was cut short by `GrepQuery.limit` or `GrepQuery.maxReplyBytes`, so that
@@ -223,7 +226,7 @@ public struct GrepSummary: Hashable, Sendable {
     /// counted.
     public var bytesSearched: UInt64 = 0
     /// Statistics from each node that completed its share of the search.
-    package var searches: [NodeSearch] = []
+    package var nodeStats: [NodeSearchStats] = []
 
     /// Creates the summary of a complete search of no documents.
     public init() {}

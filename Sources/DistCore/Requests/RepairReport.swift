@@ -3,11 +3,11 @@ package struct RepairRequest: Hashable, Sendable {
     /// The partition to report on; nil for all partitions that the node owns.
     package var partition: Partition?
     /// Whether to start comparing with every other owner immediately.
-    package var starts: Bool
+    package var startsRepair: Bool
 
-    package init(partition: Partition? = nil, starts: Bool = false) {
+    package init(partition: Partition? = nil, startsRepair: Bool = false) {
         self.partition = partition
-        self.starts = starts
+        self.startsRepair = startsRepair
     }
 }
 
@@ -26,10 +26,10 @@ package struct RepairReport: Hashable, Sendable {
     package var recovering = 0
     /// The longest time since any of the partitions was last found identical on all reachable
     /// owners, in whole milliseconds; nil if some partition never was.
-    package var oldestClean: Duration?
+    package var maxTimeSinceInSync: Duration?
     /// The longest time since any of the partitions was last known to be fully replicated to all
     /// its owners, in whole milliseconds; nil if some partition never was.
-    package var oldestProof: Duration?
+    package var maxTimeSinceReplicated: Duration?
     /// Number of writes stored for hinted handoff (H1).
     package var hints = 0
     package var running = 0

@@ -11,7 +11,7 @@ package enum Request: Hashable, Sendable {
     /// Changes a key's expiry time without changing its value.
     case expire(Key, Expiration, Consistency?)
     /// Runs an atomic read-modify-write command on one key (C1).
-    case operate(Key, Operation)
+    case atomic(Key, AtomicCommand)
     /// Deletes every key in the cluster.
     case flush
     /// Starts a grep and opens a stream of hits. The response is the first batch.
@@ -32,7 +32,7 @@ package enum Request: Hashable, Sendable {
     /// Shows or changes fault injection for the node's traffic with its peers.
     case chaos(ChaosRequest)
     /// Reports the node's health.
-    case condition
+    case health
 }
 
 extension Request {
@@ -41,9 +41,9 @@ extension Request {
     package var isRead: Bool {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change): false
-        case .operate(_, let command): command.isCollectionRead
+        case .atomic(_, let command): command.isCollectionRead
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
-            .keyring(.list), .repair, .chaos, .condition:
+            .keyring(.list), .repair, .chaos, .health:
             true
         }
     }
@@ -69,16 +69,16 @@ package enum Response: Hashable, Sendable {
     case written(WriteReceipt)
     /// The reply of an atomic command and the version that it wrote or read; `.zero` if the key was
     /// absent.
-    case operated(OperationReply, Version)
+    case atomic(CommandReply, Version)
     indirect case hits(GrepBatch)
     indirect case topology(Topology)
     case members([MemberStatus])
-    indirect case explanation(Explanation)
+    indirect case explanation(KeyPlacement)
     case settings([SettingValue])
     indirect case keyring(KeyringReport)
     indirect case repair(RepairReport)
     indirect case chaos(ChaosReport)
-    indirect case condition(NodeCondition)
+    indirect case health(NodeHealth)
     case failure(Failure)
 }
 
@@ -87,7 +87,7 @@ extension Response {
     package var valueBytes: Int {
         switch self {
         case .entry(let entry?): entry.value.count
-        case .operated(let reply, _): reply.size
+        case .atomic(let reply, _): reply.size
         default: 0
         }
     }
@@ -122,7 +122,7 @@ public struct GrepvineEntry: Hashable, Sendable {
 }
 
 /// The result of a write that reached its consistency level.
-public struct GrepvineReceipt: Hashable, Sendable {
+public struct GrepvineWriteReceipt: Hashable, Sendable {
     /// The version assigned to the write.
     public var version: GrepvineVersion
     /// The number of replicas that had acknowledged the write when it completed. Hints are not
@@ -187,18 +187,18 @@ public struct GrepvineMember: Hashable, Sendable {
     /// milliseconds since the Unix epoch.
     public var bootEpoch: UInt64
     /// The number of partitions, out of 1,024, of which the member holds a replica.
-    public var partitions: Int
+    public var ownedPartitions: Int
     /// The number of owned partitions that the member is still recovering after data loss. Those
     /// replicas do not count towards quorums.
-    public var recovering: Int
+    public var recoveringPartitions: Int
     /// The number of nodes that report failing to reach the member; 0 unless it is `suspect`.
     public var accusers = 0
     /// The smoothed round-trip time of gossip pings to the member, with microsecond resolution; nil
     /// before the first measurement.
-    public var roundTrip: Duration?
+    public var roundTripTime: Duration?
     /// The smoothed latency of data requests to the member, with microsecond resolution; nil before
     /// the first measurement.
-    public var callTime: Duration?
+    public var requestLatency: Duration?
     /// Whether the reporting node routes requests to other replicas where possible, because too
     /// many requests to this member got no reply.
     public var isAvoided = false
@@ -206,12 +206,12 @@ public struct GrepvineMember: Hashable, Sendable {
     /// millisecond resolution; nil if there is no recent reading.
     public var clockOffset: Duration?
     /// The range of protocol versions that the member supports.
-    public var protocols: ClosedRange<UInt16> = 1...1
+    public var protocolVersions: ClosedRange<UInt16> = 1...1
 
     package init(
         id: NodeID, name: String, address: GrepvineAddress, respPort: UInt16, httpPort: UInt16,
         zone: String, liveness: Liveness, incarnation: UInt64, bootEpoch: UInt64,
-        partitions: Int, recovering: Int
+        ownedPartitions: Int, recoveringPartitions: Int
     ) {
         self.id = id
         self.name = name
@@ -222,13 +222,13 @@ public struct GrepvineMember: Hashable, Sendable {
         self.liveness = liveness
         self.incarnation = incarnation
         self.bootEpoch = bootEpoch
-        self.partitions = partitions
-        self.recovering = recovering
+        self.ownedPartitions = ownedPartitions
+        self.recoveringPartitions = recoveringPartitions
     }
 }
 
 /// The slot, partition and owners of a key, and how this node would route requests for it.
-package struct Explanation: Hashable, Sendable {
+package struct KeyPlacement: Hashable, Sendable {
     package var key: Key
     package var slot: Slot
     package var partition: Partition

@@ -4,7 +4,7 @@ package struct VersionClock: Sendable {
     package private(set) var origin: UInt64
     private var last = HybridClock(rawValue: 0)
     /// Number of timestamps rejected for being too far in the future (V3).
-    package private(set) var refused: UInt64 = 0
+    package private(set) var rejectedCount: UInt64 = 0
 
     /// How far a received timestamp may be ahead of both local time and the highest known timestamp
     /// (V3).
@@ -19,7 +19,7 @@ package struct VersionClock: Sendable {
 
     /// Uses a new origin for all later versions, after the running node was given a new boot epoch
     /// (V2).
-    package mutating func rename(origin: UInt64) { self.origin = origin & ~1 }
+    package mutating func update(origin: UInt64) { self.origin = origin & ~1 }
 
     /// Returns a version above all that this clock has generated or observed.
     package mutating func next(at wall: WallTime) -> Version {
@@ -41,14 +41,14 @@ package struct VersionClock: Sendable {
 
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
     /// can be far ahead of the current time if all clocks once ran fast.
-    package mutating func follow(_ clock: HybridClock) { last = max(last, clock) }
+    package mutating func advance(_ clock: HybridClock) { last = max(last, clock) }
 
     /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
     /// unchanged, if the timestamp is too far in the future.
     package mutating func observe(_ clock: HybridClock, at wall: WallTime) -> Bool {
         guard clock > last else { return true }
         guard clock.wall - max(wall, last.wall) <= Self.tolerance else {
-            refused += 1
+            rejectedCount += 1
             return false
         }
         last = clock

@@ -3,34 +3,35 @@ import GrepvineDistCore
 /// Replies that wait for the runtime, and the order in which each connection's requests run.
 package struct ClientReplies: ~Copyable {
     /// Replies to fast-path GETs and SETs.
-    package var plain = PlainReplies()
+    package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
-    var order = KeyOrder()
+    var order = PerKeySequencer()
     /// Bytes of the values in reply effects, valid while the effects have not been taken.
     private var valueBytes = 0
 
     /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when
     /// this exceeds a limit (W6).
-    func pendingBytes(hasEffects: Bool) -> Int { (hasEffects ? valueBytes : 0) + plain.bytes }
+    func pendingBytes(hasEffects: Bool) -> Int { (hasEffects ? valueBytes : 0) + fastPath.bytes }
 
     mutating func add(_ response: Response, to id: RequestID, in effects: inout [Effect]) {
-        if id.line != 0 { order.answered(id.line, wrote: response.version) }
+        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: response.version) }
         var id = id
-        id.line = 0
+        id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
         valueBytes += response.valueBytes
         effects.append(.reply(response, id))
     }
 
     /// Adds a fast-path reply without a value: a successful SET, or a GET of a missing key.
-    mutating func add(plainly kind: PlainReplies.Kind, to id: RequestID, wrote: Version = .zero) {
-        if id.line != 0 { order.answered(id.line, wrote: wrote) }
-        plain.append(kind, to: id)
+    mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
+    {
+        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
+        fastPath.append(kind, to: id)
     }
 
     /// Adds the fast-path reply to a GET that found a value.
     mutating func add(value: UnsafeRawBufferPointer, to id: RequestID) {
-        if id.line != 0 { order.answered(id.line, wrote: .zero) }
-        plain.append(value: value, to: id)
+        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
+        fastPath.append(value: value, to: id)
     }
 }

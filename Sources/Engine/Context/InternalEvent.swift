@@ -5,46 +5,46 @@ import GrepvineDistCore
 enum InternalEvent {
     // Events about replicas and peers.
     /// The given owner may be missing writes in the partition.
-    case dirty(Partition, at: NodeID)
+    case partitionDirty(Partition, at: NodeID)
     /// The given owners missed a write that other owners accepted, and need hints.
-    indirect case missed(PendingWrite, by: [NodeID])
+    indirect case writeMissed(PendingWrite, by: [NodeID])
     /// Several consecutive requests to the peer have timed out.
-    case silent(NodeID)
+    case peerUnresponsive(NodeID)
     /// This node has lost data that it had acknowledged.
-    case lost
+    case dataLost
     /// This node discarded its old records of a partition, because the other owners advanced the
     /// purge horizon without it.
-    case forgot(Partition)
+    case partitionReset(Partition)
     /// The checkpoint that records a flush is on disk, so a restart cannot restore the flushed
     /// keys.
-    case flushed(UInt64, for: NodeID)
+    case flushPersisted(UInt64, for: NodeID)
     /// The metadata that this node gossips about itself needs updating.
-    case metadata
+    case metadataChanged
 
     /// A message that this node has sent to itself.
-    indirect case message(any DecodedMessage, Envelope)
+    indirect case message(any DecodedMessage, MessageEnvelope)
     /// A message for this grep search could not be sent to the replica.
-    case searchLost(UInt64)
+    case searchSendFailed(UInt64)
 
     // Events about individual keys.
     /// Requests a quorum read.
-    indirect case read(ReadOrder)
+    indirect case read(QuorumReadRequest)
     /// Requests replication of a record that already has a version.
     indirect case write(PendingWrite)
     /// Requests that a mutation be assigned a version and replicated to the owners of its key.
-    indirect case change(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
+    indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
     /// A read requested by another component has finished.
-    indirect case hasRead(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
+    indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
     /// A write requested by another component, not directly by a client, has finished.
-    indirect case hasWritten(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
+    indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key on which clients of this node are blocked was written.
-    case arrived(KeyHash)
+    case awaitedKeyWritten(KeyHash)
     /// A transaction or script published a Pub/Sub message.
     case publish([UInt8], to: [UInt8])
 }
 
 /// A quorum read on behalf of an atomic command or transaction.
-struct ReadOrder {
+struct QuorumReadRequest {
     let key: Key
     let ballot: Version?
     let purpose: PendingRead.Purpose
@@ -64,7 +64,7 @@ extension NodeContext {
     ) {
         events.append(
             .read(
-                ReadOrder(
+                QuorumReadRequest(
                     key: key, ballot: ballot, purpose: purpose, atLeast: atLeast,
                     deadline: deadline)))
     }
@@ -79,20 +79,20 @@ extension NodeContext {
     ///   - isSingleRecord: Whether the record is valid without any other record being written.
     ///   - answers: Encoded replies to forwarded commands; see `ForwardedReplies`.
     mutating func write(
-        _ record: Record, for purpose: PendingWrite.Purpose, isAlone: Bool = false,
+        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
         answers: [UInt8] = []
     ) {
         let partition = Partition(of: record.key)
         let owners = topology?.owners(of: partition) ?? []
-        let isLast = isAlone && owners.count > 1
+        let writesLocallyLast = isSingleRecord && owners.count > 1
         let coordinator = WriteCoordinator(
-            owners: owners, level: .quorum, version: record.version, stamp: .again,
-            last: isLast ? id : nil)
+            owners: owners, level: .quorum, version: record.version, versionSource: .existing,
+            deferredLocal: writesLocallyLast ? id : nil)
         events.append(
             .write(
                 PendingWrite(
                     coordinator: coordinator, record: record.encoded(), partition: partition,
                     purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
-                    began: now.instant, ballot: record.version, answers: answers)))
+                    startedAt: now.instant, ballot: record.version, forwardedReplies: answers)))
     }
 }

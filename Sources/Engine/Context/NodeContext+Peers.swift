@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// Peer lookup, messaging and latency tracking for all components.
 extension NodeContext {
-    package func isOwner(of partition: Partition) -> Bool { routes.isOwn(partition) }
+    package func isOwner(of partition: Partition) -> Bool { routes.isLocallyOwned(partition) }
 
     package func isReachable(_ node: NodeID) -> Bool { node == id || peers.isReachable(node) }
 
@@ -15,15 +15,16 @@ extension NodeContext {
     /// sending component returns. Returns false if the message definitely will not be sent.
     mutating func send<Message: DecodedMessage>(
         _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil,
-        isDated: Bool = false
+        includesSendTime: Bool = false
     ) -> Bool {
         guard node == id else {
             return send(
                 Message.kind, request, message.encoded(), to: node, deadline: deadline,
-                isDated: isDated)
+                includesSendTime: includesSendTime)
         }
         let header = header(of: Message.kind, request: request)
-        events.append(.message(message, Envelope(header: header, sender: id, deadline: deadline)))
+        events.append(
+            .message(message, MessageEnvelope(header: header, sender: id, deadline: deadline)))
         return true
     }
 
@@ -33,17 +34,17 @@ extension NodeContext {
     /// - Parameter includesSendTime: Whether the header's clock must reflect the current time, so
     ///   that the receiver can compute the frame's age.
     mutating func send(
-        _ kind: PeerKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
-        deadline: Instant? = nil, isDated: Bool = false
+        _ kind: PeerMessageKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
+        deadline: Instant? = nil, includesSendTime: Bool = false
     ) -> Bool {
         guard let index = peers.position(of: peer),
-            peers.all[index].isLinked || peers.all[index].isAwaited
+            peers.all[index].isConnected || peers.all[index].isDialingBack
         else { return false }
-        let left = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
-        let stamp = isDated ? max(clock.latest, HybridClock(now.wall)) : clock.latest
+        let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
+        let timestamp = includesSendTime ? max(clock.latest, HybridClock(now.wall)) : clock.latest
         let header = FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
-            clock: stamp.rawValue, deadline: UInt32(clamping: left))
+            clock: timestamp.rawValue, deadline: UInt32(clamping: remaining))
         return peers.all[index].outbox.append(header, body)
     }
 
@@ -51,51 +52,53 @@ extension NodeContext {
     /// tenths of a second. A process that resumes after a pause has no other way to tell that
     /// buffered frames are old.
     func age(of header: FrameHeader, from peer: NodeID) -> Duration {
-        guard let peer = peers[peer], peer.protocolVersion >= ProtocolVersion.datesOperations
+        guard let peer = peers[peer], peer.protocolVersion >= ProtocolVersion.timestampedForwarding
         else { return .zero }
         return max(.zero, now.wall - HybridClock(rawValue: header.clock).wall)
     }
 
     /// Time since the last frame arrived from the peer.
-    func silence(of peer: NodeID) -> Duration {
-        peers[peer].map { now.instant - $0.heard } ?? .zero
+    func timeSinceLastFrame(from peer: NodeID) -> Duration {
+        peers[peer].map { now.instant - $0.lastFrameAt } ?? .zero
     }
 
     /// The lowest reply latency among reachable peers, clamped to between 1 and 100 ms.
-    var roundTrip: Duration {
-        let nearest = peers.all.filter(\.isReachable).compactMap(\.route.latency).min()
+    var nearestRoundTrip: Duration {
+        let nearest = peers.all.filter(\.isReachable).compactMap(\.health.latency).min()
         return min(max(.milliseconds(1), nearest ?? .zero), .milliseconds(100))
     }
 
     /// Records the latency of a reply. Only requests that were not retransmitted give a valid
     /// sample.
-    mutating func noteAnswer(of owner: NodeID, after time: Duration) {
+    mutating func recordReply(from owner: NodeID, after time: Duration) {
         guard let index = peers.position(of: owner) else { return }
-        peers.all[index].route.answered(after: time)
+        peers.all[index].health.recordReply(after: time)
     }
 
     /// Records that a request to the owner timed out. Repeated timeouts open its circuit breaker
     /// and alert the failure detector.
-    mutating func noteSilence(of owner: NodeID) {
-        guard let index = peers.position(of: owner), peers.all[index].isLinked,
-            peers.all[index].route.wasSilent(at: now.instant)
+    mutating func recordTimeout(of owner: NodeID) {
+        guard let index = peers.position(of: owner), peers.all[index].isConnected,
+            peers.all[index].health.recordTimeout(at: now.instant)
         else { return }
-        metrics.routesAvoided += 1
-        warn(of: Trouble(peer: owner, name: "peer-slow"))
-        events.append(.silent(owner))
+        metrics.slowPeers += 1
+        warn(of: PeerWarning(peer: owner, name: "peer-slow"))
+        events.append(.peerUnresponsive(owner))
     }
 
     /// Whether several consecutive requests to the peer have timed out, so its next reply is not
     /// worth waiting for.
-    func isSilent(_ node: NodeID) -> Bool { peers[node]?.route.isAvoided(at: now.instant) ?? false }
+    func isUnresponsive(_ node: NodeID) -> Bool {
+        peers[node]?.health.isAvoided(at: now.instant) ?? false
+    }
 
     /// Sorts owners in the order to contact them: this node, then reachable peers by health and
     /// latency, then unreachable peers.
-    func preferred(_ owners: [NodeID]) -> [NodeID] {
+    func sortedByPreference(_ owners: [NodeID]) -> [NodeID] {
         func rank(_ owner: NodeID) -> Int {
             guard owner != id else { return -1 }
             guard let peer = peers[owner], peer.isReachable else { return 1000 }
-            return peer.route.rank(at: now.instant)
+            return peer.health.rank(at: now.instant)
         }
         return owners.enumerated().map { (rank($1), $0, $1) }.sorted { ($0.0, $0.1) < ($1.0, $1.1) }
             .map(\.2)
@@ -104,15 +107,17 @@ extension NodeContext {
     /// Builds a frame header with the current topology epoch.
     ///
     /// - Parameter timestamp: The clock value to send; nil for the latest timestamp.
-    func header(of kind: PeerKind, request: UInt64 = 0, stamp: HybridClock? = nil) -> FrameHeader {
+    func header(of kind: PeerMessageKind, request: UInt64 = 0, timestamp: HybridClock? = nil)
+        -> FrameHeader
+    {
         FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
-            clock: (stamp ?? clock.latest).rawValue)
+            clock: (timestamp ?? clock.latest).rawValue)
     }
 
     /// Whether the peer understands the `allowsStale` flag. Older protocol versions always reply
     /// with the data they have.
-    func knowsGaps(_ peer: NodeID) -> Bool {
-        peers[peer].map { $0.protocolVersion >= ProtocolVersion.sendsValues } ?? true
+    func supportsAllowsStale(_ peer: NodeID) -> Bool {
+        peers[peer].map { $0.protocolVersion >= ProtocolVersion.batchedValueReads } ?? true
     }
 }

@@ -7,51 +7,53 @@ extension NodeContext {
     }
 
     /// Whether no effects or replies are waiting for the runtime.
-    package var isSettled: Bool { effects.isEmpty && replies.plain.isEmpty }
+    package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
 
     /// Returns the failure for a key of `count` bytes, or nil if that length is valid.
-    package func refusal(ofKey count: Int) -> Failure? {
-        (1...Key.longest).contains(count) ? nil : Self.badKey(count)
+    package func sizeFailure(ofKey count: Int) -> Failure? {
+        (1...Key.maxLength).contains(count) ? nil : Self.invalidKeyLength(count)
     }
 
-    package func refusal(ofValue count: Int) -> Failure? {
-        count > configuration.limits.value ? tooLarge(count) : nil
+    package func sizeFailure(ofValue count: Int) -> Failure? {
+        count > configuration.limits.maxValueSize ? valueTooLarge(count) : nil
     }
 
-    package func tooLarge(_ count: Int) -> Failure {
+    package func valueTooLarge(_ count: Int) -> Failure {
         Failure(
             .tooLarge,
-            "value is \(count) bytes, the limit is \(configuration.limits.value)"
+            "value is \(count) bytes, the limit is \(configuration.limits.maxValueSize)"
                 + " (max-value-size); nothing was written")
     }
 
-    func tooManyPending(_ owners: [NodeID], _ level: Consistency) -> Shortfall {
-        Shortfall(
-            code: .overloaded, level: level, reached: 0, needed: level.needed(of: owners.count),
+    func tooManyPending(_ owners: [NodeID], _ level: Consistency) -> QuorumFailure {
+        QuorumFailure(
+            code: .overloaded, level: level, reached: 0,
+            needed: level.repliesNeeded(of: owners.count),
             owners: owners.count, missing: [], isDefinite: true)
     }
 
-    static func badKey(_ count: Int) -> Failure {
-        Failure(.badRequest, "key is \(count) bytes, the length must be 1 to \(Key.longest) bytes")
+    static func invalidKeyLength(_ count: Int) -> Failure {
+        Failure(
+            .badRequest, "key is \(count) bytes, the length must be 1 to \(Key.maxLength) bytes")
     }
 
     /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could
     /// reject timestamps from a clock that is unconfirmed or skewed, so such a node leaves writes
     /// to the other members.
-    mutating func knowsTime(_ id: RequestID) -> Bool {
+    mutating func requireClusterTime(_ id: RequestID) -> Bool {
         if isSoleOwner { return true }
         if !time.isKnown {
             reply(.failure(Self.timeUnknown), to: id)
-        } else if time.error.isWrongClock {
-            reply(.failure(clockIsWrong), to: id)
+        } else if time.skew.exceedsClockTolerance {
+            reply(.failure(clockSkewFailure), to: id)
         } else {
             return true
         }
         return false
     }
 
-    private var clockIsWrong: Failure {
-        let error = time.error
+    private var clockSkewFailure: Failure {
+        let error = time.skew
         return Failure(
             .clockSkew,
             "this node's wall clock is \(Int(error.magnitude / .milliseconds(1))) ms"

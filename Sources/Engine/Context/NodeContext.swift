@@ -14,18 +14,18 @@ package struct NodeContext: ~Copyable {
 
     // Time.
     /// The time of the event that is being handled.
-    var now: Moment
+    var now: EventTime
     var clock: VersionClock
     /// The wall time that the members agree on.
     var time: ClusterTime
     var timers: Timers
     /// Caches `operationDeadline`, because adding a `Duration` is expensive relative to the rest of
     /// a request.
-    private var latestEnd = (of: Instant.distantFuture, end: Instant.distantFuture)
+    private var cachedDeadline = (of: Instant.distantFuture, end: Instant.distantFuture)
     let retryNanoseconds: Int64
 
     // The cluster.
-    package var topology: Topology? { didSet { findRoutes() } }
+    package var topology: Topology? { didSet { rebuildRoutes() } }
     private(set) var routes = OwnerRoutes()
     /// Whether this node is the cluster's only member and so serves every request locally.
     var isSoleOwner = false
@@ -39,19 +39,19 @@ package struct NodeContext: ~Copyable {
     /// Notifications between components, until `Node.dispatchEvents` delivers them.
     var events: [InternalEvent] = []
     package var metrics = NodeMetrics()
-    var warnings = WarningLimits()
+    var warnings = WarningRateLimits()
 
     private var lastID: UInt64
     /// Always nil. An existential property makes the struct address-only (never held in registers).
     /// Without it, the compiler's move checker takes minutes on this large type
     /// (swiftlang/swift#92103).
-    private let inMemory: (any Sendable)? = nil
+    private let forceAddressOnly: (any Sendable)? = nil
 
     /// - Parameter firstID: A random start for request IDs, so that a reply meant for a previous
     ///   boot matches no request.
     init(
         configuration: NodeConfiguration, id: NodeID, bootEpoch: UInt64,
-        gossip: consuming Membership, firstID: UInt64, now: Moment
+        gossip: consuming Membership, firstID: UInt64, now: EventTime
     ) {
         self.configuration = configuration
         self.id = id
@@ -67,14 +67,14 @@ package struct NodeContext: ~Copyable {
     }
 
     /// Schedules a timer to fire after `delay`.
-    mutating func goOn(_ deadline: Deadline, after pause: Duration) {
-        timers.add(deadline, after: pause, now: now.instant)
+    mutating func schedule(_ event: TimerEvent, after delay: Duration) {
+        timers.add(event, after: delay, now: now.instant)
     }
 
     /// The time before which an expiry has passed on every node, allowing for clock skew. Zero
     /// until this node knows the cluster time.
-    func certainlyPast() -> WallTime {
-        time.isKnown || isSoleOwner ? now.certainlyPast : WallTime(milliseconds: 0)
+    func safeExpiryCutoff() -> WallTime {
+        time.isKnown || isSoleOwner ? now.safeExpiryCutoff : WallTime(milliseconds: 0)
     }
 
     var timeouts: NodeTimeouts {
@@ -82,19 +82,19 @@ package struct NodeContext: ~Copyable {
     }
 
     /// Rebuilds `routes`. Must be called whenever the topology or the peer table changes.
-    mutating func findRoutes() {
+    mutating func rebuildRoutes() {
         routes = topology.map { OwnerRoutes($0, own: id, peers) } ?? OwnerRoutes()
     }
 
     /// Whether each key has a single owner, whose reply satisfies every consistency level.
-    var hasSingleCopies: Bool { routes.ownerCount == 1 }
+    var isUnreplicated: Bool { routes.ownerCount == 1 }
 
-    var endOfOperation: Instant {
+    var operationDeadline: Instant {
         mutating get {
-            if latestEnd.of != now.instant {
-                latestEnd = (now.instant, now.instant + timeouts.operation)
+            if cachedDeadline.of != now.instant {
+                cachedDeadline = (now.instant, now.instant + timeouts.operation)
             }
-            return latestEnd.end
+            return cachedDeadline.end
         }
     }
 
@@ -105,13 +105,14 @@ package struct NodeContext: ~Copyable {
     /// The origin (writer ID) in this node's versions: a hash of node ID and boot epoch, so it is
     /// never reused after a restart (V2).
     static func origin(_ id: NodeID, _ bootEpoch: UInt64) -> UInt64 {
-        Mix.fold(
-            Mix.fold(id.high ^ 0x9e37_79b9_7f4a_7c15, id.low), bootEpoch ^ 0xd1b5_4a32_d192_ed03)
+        FastHash.fold(
+            FastHash.fold(id.high ^ 0x9e37_79b9_7f4a_7c15, id.low),
+            bootEpoch ^ 0xd1b5_4a32_d192_ed03)
     }
 
     /// Tells anti-entropy that the owner may be missing writes in the partition.
     mutating func markDirty(_ partition: Partition, at owner: NodeID) {
-        events.append(.dirty(partition, at: owner))
+        events.append(.partitionDirty(partition, at: owner))
     }
 
     /// Tells anti-entropy that any owner of the partition may be missing writes.
@@ -121,7 +122,7 @@ package struct NodeContext: ~Copyable {
 
     /// The highest plausible boot epoch. Epochs are start times in milliseconds, so one more than a
     /// day ahead comes from a wrong clock or is forged.
-    var latestBootEpoch: UInt64 { UInt64(max(0, now.wall.milliseconds)) + 86_400_000 }
+    var maxBootEpoch: UInt64 { UInt64(max(0, now.wall.milliseconds)) + 86_400_000 }
 
     /// Asks the runtime to persist the node ID, boot epoch and topology before it sends anything.
     mutating func persist() {

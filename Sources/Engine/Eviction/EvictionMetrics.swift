@@ -3,13 +3,13 @@ import GrepvineStorage
 
 /// Metrics for the memory limit, memory per key and eviction.
 extension MetricsReport {
-    static func evictions(_ node: borrowing Node, _ report: inout Report) {
+    static func evictions(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let store = node.store.statistics
         report.gauge(
             "memory_limit_bytes",
             "Memory limit for data and indexes on this node (--max-memory), in bytes; 0 means no "
                 + "limit.",
-            node.configuration.limits.memory ?? 0)
+            node.configuration.limits.maxMemory ?? 0)
         report.gauge(
             "memory_bytes_per_key",
             "Average memory per live key on this node, in bytes: key, value and share of the key "
@@ -23,8 +23,8 @@ extension MetricsReport {
                 + " key).",
             by: "reason",
             [
-                ("limit", store.evictions.untouched), ("expired", store.evictions.expired),
-                ("peer", store.evictions.told),
+                ("limit", store.evictions.unread), ("expired", store.evictions.expired),
+                ("peer", store.evictions.byPeer),
             ])
         report.counter(
             "evicted_copies_total",
@@ -35,11 +35,11 @@ extension MetricsReport {
             "eviction_history_entries",
             "Evicted keys that this node still tracks, so that repair does not copy their values "
                 + "back from other replicas.",
-            store.evictionsRemembered)
+            store.evictionHistoryCount)
         report.gauge(
             "eviction_history_bytes",
             "Memory this node uses to track evicted keys so that repair does not restore their "
                 + "values, in bytes.",
-            store.evictionMemoryBytes)
+            store.evictionHistoryBytes)
     }
 }

@@ -13,35 +13,35 @@ package struct GrepCursor: Equatable {
     private static let tagSize = 16
     /// Maximum length of the encoded cursor in characters: the longest key plus the other fields,
     /// in Base64.
-    package static let longest = (Key.longest + 64) * 4 / 3 + 3
+    package static let maxLength = (Key.maxLength + 64) * 4 / 3 + 3
 
-    func sealed(for query: GrepQuery, cluster: NodeID) -> String {
+    func encoded(for query: GrepQuery, cluster: NodeID) -> String {
         var body = ByteWriter(capacity: position.key.bytes.count + 64)
         body.write(Self.format)
-        body.write(Self.mark(of: query, cluster))
+        body.write(Self.fingerprint(of: query, cluster))
         body.write(UInt64(position.line))
         body.write(UInt64(position.matchingLines))
         body.write(UInt64(notBefore?.milliseconds ?? 0))
-        body.write(medium: position.key.bytes)
+        body.write(uint16Prefixed: position.key.bytes)
         body.write(raw: Self.tag(body.bytes, cluster))
         return Base64URL.encoded(body.bytes)
     }
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
     init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(Failure) {
-        guard text.utf8.count <= Self.longest, let bytes = Base64URL.decoded(text),
+        guard text.utf8.count <= Self.maxLength, let bytes = Base64URL.decoded(text),
             bytes.count > Self.tagSize,
             Self.tag(Array(bytes.dropLast(Self.tagSize)), cluster)
                 == Array(bytes.suffix(Self.tagSize))
-        else { throw Self.forged }
+        else { throw Self.invalid }
         var reader = ByteReader(bytes.dropLast(Self.tagSize))
-        guard reader.readUInt8() == Self.format, let mark = reader.readUInt64(),
+        guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),
             let line = reader.readUInt64().flatMap(Int.init(exactly:)),
             let matchingLines = reader.readUInt64().flatMap(Int.init(exactly:)),
             let time = reader.readUInt64().flatMap(Int64.init(exactly:)),
-            let key = reader.readMedium(), reader.remaining == 0
-        else { throw Self.forged }
-        guard mark == Self.mark(of: query, cluster) else { throw Self.otherQuery }
+            let key = reader.readUInt16Prefixed(), reader.remaining == 0
+        else { throw Self.invalid }
+        guard fingerprint == Self.fingerprint(of: query, cluster) else { throw Self.queryMismatch }
         position = GrepPosition(
             key: Key(Array(key)), line: line, matchingLines: matchingLines)
         notBefore = time == 0 ? nil : WallTime(milliseconds: time)
@@ -54,10 +54,10 @@ package struct GrepCursor: Equatable {
 
     /// A hash of the query that is the same for all its pages. It omits the limits and the fields
     /// that the cursor carries, which may change between pages.
-    private static func mark(of query: GrepQuery, _ cluster: NodeID) -> UInt64 {
+    private static func fingerprint(of query: GrepQuery, _ cluster: NodeID) -> UInt64 {
         var query = query
         (query.limit, query.cursor) = (nil, nil)
-        (query.maxBytes, query.maxAnswer) = (nil, nil)
+        (query.maxBytes, query.maxReplyBytes) = (nil, nil)
         query.atLeast = []
         if query.filter.notBefore != nil || query.filter.newerThan != nil {
             (query.filter.notBefore, query.filter.newerThan) = (WallTime(milliseconds: 1), nil)
@@ -80,9 +80,10 @@ package struct GrepCursor: Equatable {
         return SipHash.Key(low: hash.low, high: hash.high)
     }
 
-    static let forged = Failure(
-        .badCursor, "cursor is corrupt or was issued by another cluster; restart the query without it")
-    static let otherQuery = Failure(
+    static let invalid = Failure(
+        .badCursor,
+        "cursor is corrupt or was issued by another cluster; restart the query without it")
+    static let queryMismatch = Failure(
         .badCursor,
         "cursor belongs to another query; only the limit, byte budgets and timeout may"
             + " change between pages")

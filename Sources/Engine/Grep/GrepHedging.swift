@@ -6,13 +6,17 @@ struct GrepHedging {
     /// Limits the rate of hedged searches; each search that is opened adds credit.
     var budget = HedgeBudget()
     /// For each recently slow owner, the time until which it is chosen last.
-    private var slow: [NodeID: Instant] = [:]
+    private var slowUntil: [NodeID: Instant] = [:]
 
-    private static let memory = Duration.seconds(10)
+    private static let penaltyDuration = Duration.seconds(10)
 
-    mutating func wasSlow(_ owner: NodeID, now: Instant) { slow[owner] = now + Self.memory }
+    mutating func markSlow(_ owner: NodeID, now: Instant) {
+        slowUntil[owner] = now + Self.penaltyDuration
+    }
 
-    mutating func answered(_ owner: NodeID) { slow[owner] = nil }
+    mutating func recordReply(_ owner: NodeID) { slowUntil[owner] = nil }
 
-    func isSlow(_ owner: NodeID, now: Instant) -> Bool { slow[owner].map { now < $0 } ?? false }
+    func isSlow(_ owner: NodeID, now: Instant) -> Bool {
+        slowUntil[owner].map { now < $0 } ?? false
+    }
 }

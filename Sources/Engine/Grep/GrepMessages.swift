@@ -4,7 +4,7 @@ import GrepvineTransport
 
 /// Starts a search of the given partitions on a replica, which replies with the first batch.
 struct GrepOpenMessage: DecodedMessage, Equatable {
-    static let kind = PeerKind.grepOpen
+    static let kind = PeerMessageKind.grepOpen
 
     var partitions: PartitionSet
     var after: Key?
@@ -13,16 +13,16 @@ struct GrepOpenMessage: DecodedMessage, Equatable {
     var query: GrepQuery
     /// Whether the replica should also search partitions in which it may have missed writes. Set
     /// when no up-to-date replica is available.
-    var takesGaps = false
+    var allowsStale = false
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 256)
         partitions.write(to: &body)
         body.write(
-            UInt8((after == nil ? 0 : 1) | (position == nil ? 0 : 2) | (takesGaps ? 4 : 0)))
-        body.write(medium: after?.bytes ?? [])
+            UInt8((after == nil ? 0 : 1) | (position == nil ? 0 : 2) | (allowsStale ? 4 : 0)))
+        body.write(uint16Prefixed: after?.bytes ?? [])
         if let position {
-            body.write(medium: position.key.bytes)
+            body.write(uint16Prefixed: position.key.bytes)
             body.write(UInt64(position.line))
             body.write(UInt64(position.matchingLines))
         }
@@ -42,7 +42,7 @@ struct GrepOpenMessage: DecodedMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let partitions = PartitionSet(reading: &reader),
-            let flags = reader.readUInt8(), flags < 8, let key = reader.readMedium()
+            let flags = reader.readUInt8(), flags < 8, let key = reader.readUInt16Prefixed()
         else { return nil }
         var position: GrepPosition?
         if flags & 2 != 0 {
@@ -55,10 +55,10 @@ struct GrepOpenMessage: DecodedMessage, Equatable {
         self.init(
             partitions: partitions, after: flags & 1 == 1 ? Key(Array(key)) : nil,
             position: position, query: query)
-        takesGaps = flags & 4 != 0
+        allowsStale = flags & 4 != 0
     }
 
-    func deliver(_ envelope: Envelope, to node: inout Node) {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         let now = node.now.instant
         let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
         node.greps.onGrepOpen(
@@ -69,7 +69,7 @@ struct GrepOpenMessage: DecodedMessage, Equatable {
 
 extension GrepPosition {
     fileprivate init?(reading reader: inout ByteReader) {
-        guard let key = reader.readMedium(),
+        guard let key = reader.readUInt16Prefixed(),
             let line = reader.readUInt64().flatMap(Int.init(exactly:)),
             let matchingLines = reader.readUInt64().flatMap(Int.init(exactly:))
         else { return nil }
@@ -79,35 +79,35 @@ extension GrepPosition {
 
 /// A batch of one replica's hits in key order, with the partitions that it did not search.
 struct GrepBatchMessage: DecodedMessage, Equatable {
-    static let kind = PeerKind.grepBatch
+    static let kind = PeerMessageKind.grepBatch
 
     /// Sequence number of the batch, starting at 0.
     var number: UInt64
     var state: SearchState
-    var refusals: GrepRefusals
+    var skipped: SkippedPartitions
     /// Search statistics; sent with the last batch.
-    var work: SearchWork
+    var work: SearchStats
     var hits: [DocumentHit]
     /// Whether lines of the last document were dropped to fit the batch into a frame.
-    var isCut = false
+    var isTruncated = false
 
     init(
-        number: UInt64 = 0, _ state: SearchState, refusals: GrepRefusals = GrepRefusals(),
-        work: SearchWork = SearchWork(), hits: [DocumentHit] = []
+        number: UInt64 = 0, _ state: SearchState, skipped: SkippedPartitions = SkippedPartitions(),
+        work: SearchStats = SearchStats(), hits: [DocumentHit] = []
     ) {
         self.number = number
         self.state = state
-        self.refusals = refusals
+        self.skipped = skipped
         self.work = work
         self.hits = hits
     }
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 256)
-        body.write(state.rawValue | (isCut ? Self.cut : 0))
+        body.write(state.rawValue | (isTruncated ? Self.truncatedFlag : 0))
         body.write(number)
-        refusals.write(to: &body)
-        for number in work.numbers { body.write(number) }
+        skipped.write(to: &body)
+        for number in work.fields { body.write(number) }
         body.write(raw: Response.hits(GrepBatch(stream: 0, hits: hits)).encoded())
         return body.bytes
     }
@@ -115,39 +115,40 @@ struct GrepBatchMessage: DecodedMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let flags = reader.readUInt8(),
-            let state = SearchState(rawValue: flags & ~Self.cut),
+            let state = SearchState(rawValue: flags & ~Self.truncatedFlag),
             let number = reader.readUInt64(),
-            let refusals = GrepRefusals(reading: &reader), let work = SearchWork(reading: &reader),
+            let skipped = SkippedPartitions(reading: &reader),
+            let work = SearchStats(reading: &reader),
             let rest = reader.read(count: reader.remaining),
             case .hits(let batch)? = try? Array(rest).withUnsafeBytes({ try Response(decoding: $0) }
             )
         else { return nil }
         self.init(
-            number: number, state, refusals: refusals, work: work, hits: batch.hits)
-        isCut = flags & Self.cut != 0
+            number: number, state, skipped: skipped, work: work, hits: batch.hits)
+        isTruncated = flags & Self.truncatedFlag != 0
     }
 
-    private static let cut: UInt8 = 0x80
+    private static let truncatedFlag: UInt8 = 0x80
 
-    func deliver(_ envelope: Envelope, to node: inout Node) {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.greps.onGrepBatch(self, of: envelope.request, &node.context, node.replica)
     }
 }
 
-extension SearchWork {
+extension SearchStats {
     fileprivate init?(reading reader: inout ByteReader) {
         var numbers: [UInt64] = []
-        for _ in 0..<Self.count {
+        for _ in 0..<Self.fieldCount {
             guard let number = reader.readUInt64() else { return nil }
             numbers.append(number)
         }
-        self.init(numbers: numbers)
+        self.init(fields: numbers)
     }
 }
 
 /// Requests the batch with the given sequence number.
 struct GrepNextMessage: DecodedMessage {
-    static let kind = PeerKind.grepNext
+    static let kind = PeerMessageKind.grepNext
 
     var batch: UInt64
 
@@ -164,16 +165,16 @@ struct GrepNextMessage: DecodedMessage {
         batch = body.word(at: 0)
     }
 
-    func deliver(_ envelope: Envelope, to node: inout Node) {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.greps.onGrepNext(envelope.request, batch: batch, from: envelope.sender, &node.context)
     }
 }
 
 /// Cancels a search on a replica.
 struct GrepCancelMessage: EmptyMessage {
-    static let kind = PeerKind.grepCancel
+    static let kind = PeerMessageKind.grepCancel
 
-    func deliver(_ envelope: Envelope, to node: inout Node) {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.greps.onGrepCancel(envelope.request, from: envelope.sender, &node.context)
     }
 }

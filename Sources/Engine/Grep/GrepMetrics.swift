@@ -5,15 +5,16 @@ import GrepvineScan
 package struct GrepMetrics: Sendable {
     package var greps: UInt64 = 0
     /// Number of incomplete results, indexed by reason.
-    package var incomplete = [UInt64](repeating: 0, count: GrepSummary.Reason.allCases.count)
+    package var incomplete = [UInt64](
+        repeating: 0, count: GrepSummary.IncompleteReason.allCases.count)
     package var replans: UInt64 = 0
-    package var repliesCut: UInt64 = 0
+    package var repliesTruncated: UInt64 = 0
     package var hedges: UInt64 = 0
     package var hedgesWon: UInt64 = 0
     package var hedgesDenied: UInt64 = 0
     package var searches: UInt64 = 0
     package var searchesShared: UInt64 = 0
-    package var searchesRefused: UInt64 = 0
+    package var searchesRejected: UInt64 = 0
     package var searchesCancelled: UInt64 = 0
     package var searchesOutOfBytes: UInt64 = 0
     package var searchedDocuments: UInt64 = 0
@@ -25,7 +26,7 @@ package struct GrepMetrics: Sendable {
 }
 
 extension MetricsReport {
-    static func greps(_ node: borrowing Node, _ report: inout Report) {
+    static func greps(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics.grep
         report.counter(
             "greps_total",
@@ -44,7 +45,7 @@ extension MetricsReport {
                 + "applied: unreachable (no replica), deadline (timeout), bytes (size limit), "
                 + "overloaded (replicas busy), stale (replicas lack writes).",
             by: "reason",
-            GrepSummary.Reason.allCases.map {
+            GrepSummary.IncompleteReason.allCases.map {
                 ($0.name, metrics.incomplete[Int($0.rawValue)])
             })
         report.counter(
@@ -71,10 +72,10 @@ extension MetricsReport {
             "grep_replies_truncated_total",
             "Grep replies to Redis clients that this node truncated at the reply size limit. The "
                 + "client gets a cursor for the rest.",
-            metrics.repliesCut)
+            metrics.repliesTruncated)
     }
 
-    static func search(_ node: borrowing Node, _ report: inout Report) {
+    static func search(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics.grep
         report.counter(
             "searches_total",
@@ -85,7 +86,7 @@ extension MetricsReport {
             "searches",
             "Local searches (this node's part of a grep query) running or queued; limited by "
                 + "--grep-max-concurrent.",
-            node.greps.own.count)
+            node.greps.localSearches.count)
         report.counter(
             "searches_shared_total",
             "Local searches (this node's part of a grep query) that reused the scan of an "
@@ -95,7 +96,7 @@ extension MetricsReport {
             "searches_rejected_total",
             "Local searches (this node's part of a grep query) rejected because "
                 + "--grep-max-concurrent was reached.",
-            metrics.searchesRefused)
+            metrics.searchesRejected)
         report.counter(
             "searches_cancelled_total",
             "Local searches (this node's part of a grep query) cancelled, as when the result "
@@ -139,6 +140,6 @@ extension MetricsReport {
         report.gauge(
             "indexing",
             "1 while this node is building a grep index, otherwise 0.",
-            node.indexing.isUnderWay ? 1 : 0)
+            node.indexer.isBuilding ? 1 : 0)
     }
 }

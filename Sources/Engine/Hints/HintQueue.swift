@@ -8,7 +8,7 @@ struct Hint {
     /// The record in its storage encoding.
     let record: [UInt8]
     /// When the owner first missed a write of this key.
-    var began: Instant
+    var missedAt: Instant
 
     /// Estimated memory use in bytes, including bookkeeping overhead.
     var size: Int { record.count + key.bytes.count + 160 }
@@ -26,24 +26,24 @@ struct HintQueue {
     var count: Int { hints.count }
 
     /// The `missedAt` time of the hint at the head of the queue.
-    var oldest: Instant? { start < order.count ? hints[order[start]]?.began : nil }
+    var oldest: Instant? { start < order.count ? hints[order[start]]?.missedAt : nil }
 
     /// Adds a hint. If the key is already queued, the newer version is kept.
     mutating func add(_ hint: Hint) {
-        guard let known = hints[hint.key] else {
+        guard let existing = hints[hint.key] else {
             order.append(hint.key)
             hints[hint.key] = hint
             bytes += hint.size
             return
         }
-        guard known.version < hint.version else { return }
+        guard existing.version < hint.version else { return }
         var hint = hint
-        hint.began = min(hint.began, known.began)
+        hint.missedAt = min(hint.missedAt, existing.missedAt)
         hints[hint.key] = hint
-        bytes += hint.size - known.size
+        bytes += hint.size - existing.size
     }
 
-    mutating func takeFirst() -> Hint? {
+    mutating func popFirst() -> Hint? {
         guard start < order.count, let hint = hints.removeValue(forKey: order[start]) else {
             return nil
         }

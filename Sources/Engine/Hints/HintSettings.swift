@@ -8,14 +8,14 @@ public struct NodeHintSettings: Sendable {
     public var memoryPerNode = 32 << 20
     /// How long an undelivered hint is kept. When a hint expires, anti-entropy repairs its
     /// partition instead. The default is three hours.
-    public var age = Duration.seconds(3 * 3600)
+    public var maxAge = Duration.seconds(3 * 3600)
 
     /// Maximum number and size of unacknowledged hints per owner during replay.
-    package static let replayCount = 128
-    package static let replayBytes = 1 << 20
+    package static let maxInFlight = 128
+    package static let maxInFlightBytes = 1 << 20
     /// Bounds of the replay backoff after a rejection or timeout. The backoff doubles each time.
-    package static let shortestPause = Duration.seconds(1)
-    package static let longestPause = Duration.seconds(30)
+    package static let minBackoff = Duration.seconds(1)
+    package static let maxBackoff = Duration.seconds(30)
 
     /// Creates settings with the default values.
     public init() {}

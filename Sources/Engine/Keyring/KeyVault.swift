@@ -5,7 +5,7 @@ package import GrepvineTransport
 /// Holds the secret gossip keys, and encrypts and decrypts datagrams and keyring envelopes. The
 /// node decides which keys are in the keyring, but knows only their IDs.
 package final class KeyVault {
-    private struct Held {
+    private struct KeyEntry {
         let key: SecretKey
         let cipher: AuthenticatedCipher
 
@@ -17,20 +17,20 @@ package final class KeyVault {
 
     private let cluster: String
     package private(set) var ring: Keyring
-    private var held: [KeyID: Held]
+    private var entries: [KeyID: KeyEntry]
     /// The most recent keys received in envelopes, kept until the node decides whether to install
     /// them.
     private var staged: [SecretKey] = []
-    private static let mostStaged = 8
+    private static let maxStagedKeys = 8
     /// The next nonce. It only increases, so it never repeats within a boot; it starts at a random
     /// 95-bit value, so a collision with another boot is negligible.
     private var nonce: UInt128
 
     /// - Parameter nonce: Random bits, of which the low 95 are used.
-    package init(cluster: String, _ content: KeyringContent, nonce: UInt128) {
+    package init(cluster: String, _ content: KeyringMaterial, nonce: UInt128) {
         self.cluster = cluster
         ring = content.ring
-        held = Dictionary(uniqueKeysWithValues: content.keys.map { ($0.id, Held($0)) })
+        entries = Dictionary(uniqueKeysWithValues: content.keys.map { ($0.id, KeyEntry($0)) })
         self.nonce = nonce & (1 << 95 - 1)
     }
 
@@ -40,8 +40,8 @@ package final class KeyVault {
     }
 
     /// The keyring together with its secret keys.
-    package var content: KeyringContent {
-        guard let content = KeyringContent(ring, ring.keys.compactMap { held[$0]?.key }) else {
+    package var content: KeyringMaterial {
+        guard let content = KeyringMaterial(ring, ring.keys.compactMap { entries[$0]?.key }) else {
             preconditionFailure("the keyring lists a key that the vault does not hold")
         }
         return content
@@ -49,97 +49,106 @@ package final class KeyVault {
 
     /// Encrypts a datagram that the gossip module has laid out for encryption, filling in the
     /// primary key's ID and a nonce.
-    package func seal(_ datagram: [UInt8]) -> [UInt8] {
-        guard let layout = SealedLayout(datagram), let primary = held[ring.primary] else {
-            preconditionFailure("cannot encrypt a datagram of \(datagram.count) bytes: invalid layout or"
-                + " no primary key")
+    package func encrypt(_ datagram: [UInt8]) -> [UInt8] {
+        guard let layout = EncryptedDatagramLayout(datagram), let primary = entries[ring.primary]
+        else {
+            preconditionFailure(
+                "cannot encrypt a datagram of \(datagram.count) bytes: invalid layout or"
+                    + " no primary key")
         }
         var datagram = datagram
-        var blanks = ByteWriter(capacity: 16)
-        blanks.write(ring.primary.rawValue)
-        blanks.write(raw: nextNonce().bytes)
-        datagram.replaceSubrange(layout.keyStart..<layout.bodyStart, with: blanks.bytes)
-        primary.cipher.seal(&datagram, clear: layout.bodyStart)
+        var keyAndNonce = ByteWriter(capacity: 16)
+        keyAndNonce.write(ring.primary.rawValue)
+        keyAndNonce.write(raw: nextNonce().bytes)
+        datagram.replaceSubrange(layout.keyStart..<layout.bodyStart, with: keyAndNonce.bytes)
+        primary.cipher.encrypt(&datagram, associatedLength: layout.bodyStart)
         return datagram
     }
 
     /// Converts an incoming datagram into an event, decrypting it if necessary. The datagram names
     /// its key, so a forgery costs only one decryption attempt.
     package func event(for datagram: [UInt8], from address: Address) -> Event {
-        guard GossipEnvelope.format(of: datagram[...]) == .sealed else {
+        guard GossipEnvelope.format(of: datagram[...]) == .encrypted else {
             return .datagram(datagram, from: address)
         }
-        func unopened(_ reason: UnopenedDatagram.Reason) -> Event {
-            .unopened(UnopenedDatagram(reason, size: datagram.count), from: address)
+        func failure(_ reason: DecryptionFailure.Reason) -> Event {
+            .decryptionFailed(DecryptionFailure(reason, size: datagram.count), from: address)
         }
-        guard let layout = SealedLayout(datagram) else { return unopened(.malformed) }
-        guard layout.cluster == cluster else { return unopened(.otherCluster(layout.cluster)) }
-        guard let held = held[layout.key] else { return unopened(.unknownKey(layout.key)) }
+        guard let layout = EncryptedDatagramLayout(datagram) else { return failure(.malformed) }
+        guard layout.cluster == cluster else { return failure(.otherCluster(layout.cluster)) }
+        guard let entry = entries[layout.key] else { return failure(.unknownKey(layout.key)) }
         var message = datagram
-        guard held.cipher.open(&message, clear: layout.bodyStart) else {
-            return unopened(.forged(layout.key))
+        guard entry.cipher.decrypt(&message, associatedLength: layout.bodyStart) else {
+            return failure(.forged(layout.key))
         }
         let body = message[layout.bodyStart..<layout.bodyStart + layout.bodySize]
-        return .opened(
-            OpenedDatagram(body: body, nonce: layout.nonce, size: datagram.count), from: address)
+        return .decrypted(
+            DecryptedDatagram(body: body, nonce: layout.nonce, size: datagram.count), from: address)
     }
 }
 
 extension KeyVault {
     /// Performs a keyring effect and returns the resulting event, if any.
-    package func carryOut(_ effect: KeyringEffect) -> KeyringEvent? {
+    package func perform(_ effect: KeyringEffect) -> KeyringEvent? {
         switch effect {
-        case .openOrder(let letter, let id): return .order(order(in: letter), id)
-        case .openOffer(let letter, let peer, let request):
-            return .offered(ring(in: letter), from: peer, request: request)
-        case .seal(let key, let peer, let request):
-            return letter(under: key).map { .sealed($0, to: peer, request: request) }
-        case .become(let ring):
-            become(ring)
+        case .decryptChange(let envelope, let id):
+            return .changeDecrypted(decryptChange(in: envelope), id)
+        case .decryptOffer(let envelope, let peer, let request):
+            return .offerDecrypted(ring(in: envelope), from: peer, request: request)
+        case .encryptOffer(let key, let peer, let request):
+            return encryptRing(under: key).map { .offerEncrypted($0, to: peer, request: request) }
+        case .install(let ring):
+            install(ring)
             return nil
         }
     }
 
-    private func order(in letter: [UInt8]) -> KeyringChange? {
-        guard let order = open(letter, .change).flatMap(KeyringOrder.init) else { return nil }
-        if let key = order.added { stage([key]) }
+    private func decryptChange(in envelope: [UInt8]) -> KeyringChange? {
+        guard let order = decrypt(envelope, .change).flatMap(KeyringChangePayload.init) else {
+            return nil
+        }
+        if let key = order.addedKey { stage([key]) }
         return order.change
     }
 
-    private func ring(in letter: [UInt8]) -> Keyring? {
-        guard let content = open(letter, .ring).flatMap(KeyringContent.init) else { return nil }
+    private func ring(in envelope: [UInt8]) -> Keyring? {
+        guard let content = decrypt(envelope, .ring).flatMap(KeyringMaterial.init) else {
+            return nil
+        }
         stage(content.keys)
         return content.ring
     }
 
-    private func open(
-        _ letter: [UInt8], _ purpose: KeyringLetter.Purpose
+    private func decrypt(
+        _ envelope: [UInt8], _ purpose: KeyringEnvelope.Purpose
     ) -> ArraySlice<UInt8>? {
-        guard let key = KeyringLetter.key(of: letter), let held = held[key] else { return nil }
-        return KeyringLetter.open(letter, purpose, cluster: cluster, cipher: held.cipher)
+        guard let key = KeyringEnvelope.key(of: envelope), let entry = entries[key] else {
+            return nil
+        }
+        return KeyringEnvelope.decrypt(envelope, purpose, cluster: cluster, cipher: entry.cipher)
     }
 
-    private func letter(under key: KeyID) -> [UInt8]? {
-        guard let held = held[key] else { return nil }
-        return KeyringLetter.seal(
-            content.encoded, .ring, cluster: cluster, key: held.key, cipher: held.cipher,
+    private func encryptRing(under key: KeyID) -> [UInt8]? {
+        guard let entry = entries[key] else { return nil }
+        return KeyringEnvelope.encrypt(
+            content.encoded, .ring, cluster: cluster, key: entry.key, cipher: entry.cipher,
             nonce: nextNonce().bytes)
     }
 
     private func stage(_ keys: [SecretKey]) {
-        staged = (staged.filter { !keys.contains($0) } + keys).suffix(Self.mostStaged)
+        staged = (staged.filter { !keys.contains($0) } + keys).suffix(Self.maxStagedKeys)
     }
 
     /// Replaces the held keys with exactly those of `new`. Does nothing if one of them is neither
     /// held nor staged.
-    private func become(_ new: Keyring) {
-        var next: [KeyID: Held] = [:]
+    private func install(_ new: Keyring) {
+        var next: [KeyID: KeyEntry] = [:]
         for id in new.keys {
-            let known = held[id] ?? staged.last { $0.id == id }.map(Held.init)
+            let known = entries[id] ?? staged.last { $0.id == id }.map(KeyEntry.init)
             guard let known else { return }
             next[id] = known
         }
-        held = next
+        entries = next
         ring = new
         staged.removeAll { !new.keys.contains($0.id) }
     }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Reports the version and key IDs of the sender's keyring, without the secret keys.
 struct KeyringStateMessage: DecodedMessage, Hashable {
-    static let kind = PeerKind.keyringState
+    static let kind = PeerMessageKind.keyringState
 
     /// Nil if the sender has no keys.
     var ring: Keyring?
@@ -46,7 +46,7 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
         guard ring != nil else { return nil }
     }
 
-    func deliver(_ envelope: Envelope, to node: inout Node) {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.keyring.onKeyringState(self, envelope.request, from: envelope.sender, &node.context)
     }
 }
@@ -54,10 +54,10 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
 /// Carries a keyring and its secret keys in an encrypted `KeyringEnvelope`, which only the runtime
 /// can decrypt.
 enum KeyringOfferMessage: PeerMessage {
-    static let kind = PeerKind.keyringOffer
+    static let kind = PeerMessageKind.keyringOffer
 
     static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
         node.keyring.onKeyringOffer(body, envelope.request, from: envelope.sender, &node.context)
         return true

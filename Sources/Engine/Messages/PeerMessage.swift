@@ -7,12 +7,12 @@ import GrepvineTransport
 /// Most messages conform to `DecodedMessage`. Those that carry records or many keys conform
 /// directly and are parsed in place in the connection's buffer.
 protocol PeerMessage {
-    static var kind: PeerKind { get }
+    static var kind: PeerMessageKind { get }
 
     /// Decodes the body and passes it to the handling component. Returns false if the body is
     /// malformed.
     static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool
 }
 
@@ -25,12 +25,12 @@ protocol DecodedMessage: PeerMessage {
     func encoded() -> [UInt8]
 
     /// Passes the message to the component that handles it.
-    func deliver(_ envelope: Envelope, to node: inout Node)
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node)
 }
 
 extension DecodedMessage {
     static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: Envelope, at node: inout Node
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
         guard let message = Self(decoding: body) else { return false }
         message.deliver(envelope, to: &node)
@@ -53,7 +53,7 @@ extension EmptyMessage {
 }
 
 /// The metadata of a received peer message: frame header, sender and deadline.
-struct Envelope {
+struct MessageEnvelope {
     let header: FrameHeader
     let sender: NodeID
     /// When the sender stops waiting for a reply; nil if it set no deadline.

@@ -5,17 +5,17 @@ import GrepvineStorage
 /// Renders a node's metrics in the Prometheus text format.
 package enum MetricsReport {
     package static func text(_ node: borrowing Node) -> String {
-        var report = Report()
+        var report = PrometheusWriter()
         process(node.metrics, &report)
         requests(node.metrics, &report)
         store(node.store.statistics, &report)
         evictions(node, &report)
         cluster(node, &report)
         hints(node, &report)
-        repair(node, &report)
-        fences(node, &report)
+        antiEntropy(node, &report)
+        tombstoneGC(node, &report)
         gossip(node, &report)
-        sealing(node, &report)
+        gossipEncryption(node, &report)
         greps(node, &report)
         search(node, &report)
         chaos(node.metrics.chaos, &report)
@@ -23,7 +23,7 @@ package enum MetricsReport {
     }
 
     /// Accumulates metrics as Prometheus text, adding the prefix `grepvine_` to each name.
-    struct Report {
+    struct PrometheusWriter {
         var text = ""
 
         mutating func add(_ name: String, _ type: String, _ help: String, _ value: UInt64) {
@@ -62,7 +62,7 @@ package enum MetricsReport {
         }
     }
 
-    private static func store(_ store: StoreStatistics, _ report: inout Report) {
+    private static func store(_ store: StoreStatistics, _ report: inout PrometheusWriter) {
         report.gauge(
             "disk_value_bytes",
             "Bytes of live data that this node keeps only on disk to save memory; the keys stay "
@@ -130,7 +130,7 @@ package enum MetricsReport {
             store.copiedBytes)
     }
 
-    private static func cluster(_ node: borrowing Node, _ report: inout Report) {
+    private static func cluster(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics
         report.gauge(
             "topology_epoch",
@@ -150,7 +150,7 @@ package enum MetricsReport {
             "recovering_partitions",
             "Partitions (key shards) that this node is still restoring from other replicas, as "
                 + "after a restart. Its copies of these do not count toward read quorums.",
-            node.replica.unsynced)
+            node.replica.recoveringCount)
         report.gauge(
             "behind_partitions",
             "Partitions (key shards) for which this node may be missing writes that other "
@@ -160,7 +160,7 @@ package enum MetricsReport {
             "sync_pulls",
             "Recovery transfers to this node that are running or queued, one per partition (key "
                 + "shard) and source replica.",
-            node.recovery.waiting
+            node.recovery.pendingCount
         )
         report.counter(
             "sync_sent_bytes_total",
@@ -217,40 +217,40 @@ package enum MetricsReport {
             "handshakes_rejected_total",
             "Incoming RPC connections this node rejected for a wrong cluster, an incompatible "
                 + "protocol version or a duplicate node id.",
-            metrics.handshakesRefused)
+            metrics.handshakesRejected)
         report.counter(
             "timestamps_rejected_total",
             "Received timestamps that this node rejected as more than 500 ms in the future. An "
                 + "increase indicates clock skew.",
-            node.context.clock.refused)
+            node.context.clock.rejectedCount)
     }
 
-    private static func sealing(_ node: borrowing Node, _ report: inout Report) {
-        let gossipGuard = node.gossipGuard
+    private static func gossipEncryption(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+        let filter = node.gossipFilter
         report.counter(
             "gossip_decrypted_total",
             "Encrypted gossip packets that this node decrypted and accepted.",
-            gossipGuard.opened)
+            filter.decrypted)
         report.header(
             "gossip_rejected_total", "counter",
             "Gossip packets rejected by this node's encryption and replay checks, by"
                 + " reason, such as unencrypted, no-keys (this node has no key), forged (failed"
                 + " authentication), previous-boot (predates the sender's restart).")
-        for refusal in SealRefusal.allCases {
+        for rejection in DatagramRejection.allCases {
             report.text +=
-                "grepvine_gossip_rejected_total{reason=\"\(refusal.rawValue)\"}"
-                    + " \(gossipGuard.count(of: refusal))\n"
+                "grepvine_gossip_rejected_total{reason=\"\(rejection.rawValue)\"}"
+                + " \(filter.count(of: rejection))\n"
         }
         report.counter(
             "gossip_notices_total",
             "Notices received from other nodes that they reject this node's gossip, as when "
                 + "encryption keys or settings differ.",
-            gossipGuard.notices)
+            filter.notices)
         report.gauge(
             "gossip_replay_senders",
             "Senders of encrypted gossip whose recent nonces this node tracks to detect replayed "
                 + "packets.",
-            gossipGuard.senders)
+            filter.senders)
         report.gauge(
             "gossip_keys",
             "Gossip encryption keys in this node's keyring; 0 if none is configured.",

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Process-level statistics supplied by the runtime. All are zero if the runtime supplies none.
-package struct ProcessFacts: Sendable {
+package struct ProcessMetrics: Sendable {
     package var id: Int32 = 0
     package var clientLimit = 0
     /// Requests in the last full second.
@@ -12,7 +12,7 @@ package struct ProcessFacts: Sendable {
     package var bytesReceived: UInt64 = 0
     package var bytesSent: UInt64 = 0
     /// Peak resident memory of the process.
-    package var mostMemory = 0
+    package var peakResidentBytes = 0
     /// CPU time since the start, in kernel mode and in user mode.
     package var systemSeconds = 0.0
     package var userSeconds = 0.0
@@ -27,25 +27,25 @@ package struct DiskMetrics: Sendable {
     package var free: Int
     /// Size in bytes of the largest file so far. With less free space than this, creating the next
     /// file may fail.
-    package var largest: Int
+    package var largestFile: Int
     package var written: UInt64
     package var syncs: UInt64
     package var syncTime: Duration
     /// The error that currently prevents creating a log file; nil if there is none.
-    package var refusal: String?
+    package var fullReason: String?
 
     package init(
-        files: Int, bytes: Int, free: Int, largest: Int, written: UInt64, syncs: UInt64,
-        syncTime: Duration, refusal: String? = nil
+        files: Int, bytes: Int, free: Int, largestFile: Int, written: UInt64, syncs: UInt64,
+        syncTime: Duration, fullReason: String? = nil
     ) {
         self.files = files
         self.bytes = bytes
         self.free = free
-        self.largest = largest
+        self.largestFile = largestFile
         self.written = written
         self.syncs = syncs
         self.syncTime = syncTime
-        self.refusal = refusal
+        self.fullReason = fullReason
     }
 }
 
@@ -61,31 +61,31 @@ package struct NodeMetrics: Sendable {
     package var writes: UInt64 = 0
     package var writeFailures: UInt64 = 0
     package var readFailures: UInt64 = 0
-    package var restamps: UInt64 = 0
-    package var operations: UInt64 = 0
+    package var timestampRetries: UInt64 = 0
+    package var atomicCommands: UInt64 = 0
     /// Paxos rounds that were preempted by a higher ballot and had to be retried.
-    package var operationDefeats: UInt64 = 0
+    package var atomicCommandRetries: UInt64 = 0
     /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
-    package var operationsReclaimed: UInt64 = 0
+    package var outcomesRecovered: UInt64 = 0
     /// Attempts to release a promise whose proposer had abandoned its round.
-    package var promisesEnded: UInt64 = 0
+    package var abandonedPromises: UInt64 = 0
     /// Transactions of other coordinators whose writes this node completed.
-    package var programsFinished: UInt64 = 0
+    package var transactionsRecovered: UInt64 = 0
     package var versionsReused: UInt64 = 0
     package var readRepairs: UInt64 = 0
     package var readHedges: UInt64 = 0
-    package var readHedgesSpared: UInt64 = 0
+    package var readHedgesDenied: UInt64 = 0
     package var overloaded: UInt64 = 0
     package var frames: UInt64 = 0
     package var invalidFrames: UInt64 = 0
-    package var routesAvoided: UInt64 = 0
+    package var slowPeers: UInt64 = 0
     /// Records received through repair or recovery that were discarded because this node knows them
     /// to be evicted.
     package var evictedCopies: UInt64 = 0
     package var recordsSynced: UInt64 = 0
     package var syncBytes: UInt64 = 0
-    package var repair = RepairMetrics()
-    package var fences = FenceMetrics()
+    package var antiEntropy = AntiEntropyMetrics()
+    package var tombstoneGC = TombstoneGCMetrics()
     package var grep = GrepMetrics()
     package var httpRequests: UInt64 = 0
     /// Writes of the state file, and syncs of it and of its directory.
@@ -101,10 +101,10 @@ package struct NodeMetrics: Sendable {
     package var openConnections = 0
     /// Open connections with other nodes.
     package var peerConnections = 0
-    package var connectionsRefused: UInt64 = 0
-    package var connectionsCutOff: UInt64 = 0
-    package var handshakesRefused: UInt64 = 0
-    package var process = ProcessFacts()
+    package var connectionsRejected: UInt64 = 0
+    package var connectionsDisconnected: UInt64 = 0
+    package var handshakesRejected: UInt64 = 0
+    package var process = ProcessMetrics()
 
     package init() {}
 
@@ -115,10 +115,10 @@ package struct NodeMetrics: Sendable {
 
 extension MetricsReport {
     /// Writes the build version and the standard Prometheus process metrics.
-    static func process(_ metrics: NodeMetrics, _ report: inout Report) {
+    static func process(_ metrics: NodeMetrics, _ report: inout PrometheusWriter) {
         report.header(
             "build_info", "gauge", "Version of this node as a label; the value is always 1.")
-        report.text += "grepvine_build_info{version=\"\(ServerIdentity.version)\"} 1\n"
+        report.text += "grepvine_build_info{version=\"\(ServerVersion.version)\"} 1\n"
         report.text += """
             # HELP process_start_time_seconds Start time of this node, in Unix epoch seconds.
             # TYPE process_start_time_seconds gauge
@@ -130,7 +130,7 @@ extension MetricsReport {
             """
     }
 
-    static func requests(_ metrics: NodeMetrics, _ report: inout Report) {
+    static func requests(_ metrics: NodeMetrics, _ report: inout PrometheusWriter) {
         report.counter(
             "requests_total",
             "Client requests received by this node: key commands, scripts, greps and admin calls. "
@@ -170,32 +170,32 @@ extension MetricsReport {
             "write_timestamp_retries_total",
             "Times this node, as coordinator, had to retry a write with a newer timestamp because "
                 + "a replica rejected it as too old.",
-            metrics.restamps)
+            metrics.timestampRetries)
         report.counter(
             "atomic_commands_total",
             "Atomic commands (such as INCR, HGET, EVAL) executed by this node, including failed "
                 + "ones and those forwarded by other nodes.",
-            metrics.operations)
+            metrics.atomicCommands)
         report.counter(
             "atomic_command_retries_total",
             "Times an atomic command (such as INCR) or script on this node had to start over "
                 + "because of contention on a key.",
-            metrics.operationDefeats)
+            metrics.atomicCommandRetries)
         report.counter(
             "atomic_commands_recovered_total",
             "Atomic commands (such as INCR) whose result this node recovered, or that it safely "
                 + "ran again, after losing the node it had forwarded the command to.",
-            metrics.operationsReclaimed)
+            metrics.outcomesRecovered)
         report.counter(
             "atomic_commands_abandoned_total",
             "Attempts by this node to release a key still reserved for an atomic command (such as "
                 + "INCR) whose coordinator is dead or slow.",
-            metrics.promisesEnded)
+            metrics.abandonedPromises)
         report.counter(
             "transactions_recovered_total",
             "Scripts, transactions and multi-key commands whose writes this node completed "
                 + "because their coordinator was dead or slow.",
-            metrics.programsFinished)
+            metrics.transactionsRecovered)
         report.counter(
             "versions_reused_total",
             "Records this node rejected because it stores a different value under the same key "
@@ -215,7 +215,7 @@ extension MetricsReport {
             "read_hedges_denied_total",
             "Slow reads that this node did not hedge (send to an extra replica) because its "
                 + "hedging budget of 5% of reads was used up.",
-            metrics.readHedgesSpared)
+            metrics.readHedgesDenied)
         report.counter(
             "overloaded_total",
             "Requests from clients or other nodes that this node rejected because memory or disk "
@@ -241,7 +241,7 @@ extension MetricsReport {
             "slow_peers_total",
             "Times this node marked another node as slow after three or more unanswered requests "
                 + "in a row. A slow node is temporarily the last replica to be asked.",
-            metrics.routesAvoided)
+            metrics.slowPeers)
         report.gauge(
             "connections",
             "TCP connections open on this node, with clients and with other nodes.",
@@ -255,15 +255,15 @@ extension MetricsReport {
             "connections_rejected_total",
             "Connections this node rejected, or closed to admit newer ones, because it reached "
                 + "--max-connections or the file descriptor limit.",
-            metrics.connectionsRefused)
+            metrics.connectionsRejected)
         report.counter(
             "connections_disconnected_total",
             "Connections this node closed because the other end stalled for"
                 + " --client-timeout or let unread replies exceed the output buffer limit.",
-            metrics.connectionsCutOff)
+            metrics.connectionsDisconnected)
     }
 
-    private static func disk(_ disk: DiskMetrics, _ report: inout Report) {
+    private static func disk(_ disk: DiskMetrics, _ report: inout PrometheusWriter) {
         report.gauge(
             "disk_files",
             "Data files (holding keys and values) in this node's --data directory.", disk.files)
@@ -289,6 +289,6 @@ extension MetricsReport {
             "disk_full",
             "1 if this node cannot create a data file (usually a full disk), which makes writes "
                 + "fail, or could not in the last 10 seconds; otherwise 0.",
-            disk.refusal == nil ? 0 : 1)
+            disk.fullReason == nil ? 0 : 1)
     }
 }

@@ -9,7 +9,9 @@ extension LocalReplica {
         _ record: [UInt8], expected: Version?, ballot: Version? = nil, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         var record = record
-        if context.configuration.plantedBug == .equalVersionDifferentBytes { Self.damage(&record) }
+        if context.configuration.plantedBug == .equalVersionDifferentBytes {
+            Self.corruptValue(&record)
+        }
         return record.withUnsafeBytes { bytes in
             guard let view = RecordView.validated(bytes, checkingCRC: false) else {
                 return .refused(.badRequest)
@@ -23,7 +25,7 @@ extension LocalReplica {
     }
 
     /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
-    private static func damage(_ record: inout [UInt8]) {
+    private static func corruptValue(_ record: inout [UInt8]) {
         let value = record.withUnsafeBytes { RecordView(start: $0.baseAddress!).valueStart }
         guard let end = record.lastIndex(of: UInt8(ascii: "\n")), end > value else { return }
         record[end - 1] ^= 1
@@ -36,48 +38,51 @@ extension LocalReplica {
     mutating func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
-        let answer = merge(record, hash, expected: nil, ballot: nil, &context)
-        return settled(answer, record, hash)
+        let reply = merge(record, hash, expected: nil, ballot: nil, &context)
+        return resolveOwnWrite(reply, record, hash)
     }
 
     mutating func mergeOwn(_ record: [UInt8], _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
-        let answer = merge(record, expected: nil, &context)
+        let reply = merge(record, expected: nil, &context)
         return record.withUnsafeBytes { bytes in
             let view = RecordView(start: bytes.baseAddress!)
-            return settled(answer, view, store.hash(of: view))
+            return resolveOwnWrite(reply, view, store.hash(of: view))
         }
     }
 
     /// Returns the reply to a write when a newer version is stored. If this replica held the
     /// write's version before, the write has been applied and is acknowledged (W2).
-    func superseded(_ record: RecordView, by newer: Version, _ context: borrowing NodeContext)
+    func supersededReply(_ record: RecordView, by newer: Version, _ context: borrowing NodeContext)
         -> WriteCoordinator.Reply
     {
-        switch store.held(record.version) {
-        case true?: partitions.countsForQuorum(record.partition) ? .accepted : .held
+        switch store.wasStored(record.version) {
+        case true?:
+            partitions.countsForQuorum(record.partition) ? .accepted : .acceptedWhileRecovering
         case false?: .superseded(newer)
         // A single node has seen every write itself.
-        case nil: context.isSoleOwner ? .superseded(newer) : .forgotten(newer)
+        case nil: context.isSoleOwner ? .superseded(newer) : .supersededMayHaveHeld(newer)
         }
     }
 
     /// Returns the reply to a write that is rejected because its timestamp is at or below `limit`,
     /// a purge horizon or an eviction limit.
-    func refused(_ record: RecordView, behind limit: HybridClock, _ context: borrowing NodeContext)
+    func belowLimitReply(
+        _ record: RecordView, upTo limit: HybridClock, _ context: borrowing NodeContext
+    )
         -> WriteCoordinator.Reply
     {
-        switch superseded(record, by: .limit(limit), context) {
-        case .superseded: .fenced(limit, isNew: true)
-        case .forgotten: .fenced(limit, isNew: false)
+        switch supersededReply(record, by: .upperBound(limit), context) {
+        case .superseded: .belowHorizon(limit, wasNeverHeld: true)
+        case .supersededMayHaveHeld: .belowHorizon(limit, wasNeverHeld: false)
         case let ack: ack
         }
     }
 
     /// Counts and logs a record that has the stored version but a different value, which violates
     /// version uniqueness (V2). The stored value is kept.
-    func reused(_ record: RecordView, _ context: inout NodeContext) {
+    func reportVersionReuse(_ record: RecordView, _ context: inout NodeContext) {
         context.metrics.versionsReused += 1
         context.log(
             .error, "version-reused",
@@ -86,20 +91,23 @@ extension LocalReplica {
 
     /// Returns the reply to a write below the purge horizon whose version is not the stored one
     /// (T2).
-    func answerBehindFence(
+    func belowHorizonReply(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         let stored = store.find(record.key, hash)?.version
         // The owners have agreed that this version is deleted, and have purged it. A read repair of
         // the same version can treat it as stored.
         if stored == nil, expected == record.version,
-            record.isPurgeable(behind: fenceTable[record.partition].stable)
+            record.isPurgeable(behind: horizons[record.partition].stable)
         {
-            return partitions.countsForQuorum(record.partition) ? .accepted : .held
+            return partitions.countsForQuorum(record.partition)
+                ? .accepted : .acceptedWhileRecovering
         }
-        context.metrics.fences.fencedWrites += 1
-        let fence = fenceTable.fence(of: record.partition)
-        if let stored, stored.clock > fence { return superseded(record, by: stored, context) }
-        return refused(record, behind: fence, context)
+        context.metrics.tombstoneGC.rejectedWrites += 1
+        let horizon = horizons.horizon(of: record.partition)
+        if let stored, stored.clock > horizon {
+            return supersededReply(record, by: stored, context)
+        }
+        return belowLimitReply(record, upTo: horizon, context)
     }
 }

@@ -10,28 +10,28 @@ import GrepvineTransport
 package struct LocalReplica: ~Copyable {
     package private(set) var store: RecordStore
     /// The purge horizon of each partition (T2–T4).
-    private(set) var fenceTable = FenceTable()
+    private(set) var horizons = HorizonTable()
     /// The Paxos promises that this replica has made (C2).
-    private(set) var promises = Promises()
+    private(set) var promises = PaxosPromises()
     private(set) var persistence = PersistenceState()
-    private(set) var upkeep = StoreUpkeep()
+    private(set) var maintenance = StoreMaintenance()
     /// Keys that blocked clients of this node wait for, as in BLPOP.
-    private(set) var awaited: Set<KeyHash> = []
+    private(set) var blockedKeys: Set<KeyHash> = []
 
     // These three do not depend on the records, and keep their own invariants in private fields.
     var partitions = PartitionStates()
     /// Replies to forwarded commands, saved for outcome recovery (C6).
-    var keptAnswers: KeptAnswers
+    var replyCache: ReplyCache
     /// A buffer that is reused for each batched frame.
     var spareBatch = FrameBatch()
 
     /// Never set; see `NodeContext.inMemory`.
     private let inMemory: (any Sendable)? = nil
 
-    init(store: consuming RecordStore, keeper: (any SegmentKeeper)?, timeouts: NodeTimeouts) {
+    init(store: consuming RecordStore, log: (any SegmentLog)?, timeouts: NodeTimeouts) {
         self.store = store
-        keptAnswers = KeptAnswers(span: timeouts.operation * 2 + .seconds(1))
-        if let keeper { self.store.keep(with: keeper) }
+        replyCache = ReplyCache(retention: timeouts.operation * 2 + .seconds(1))
+        if let log { self.store.persist(with: log) }
     }
 }
 
@@ -45,105 +45,105 @@ extension LocalReplica {
         guard context.isOwner(of: hash.partition) else {
             return .notOwner(epoch: context.topology?.epoch ?? 0)
         }
-        if fenceTable.stops(record.clock, in: hash.partition),
+        if horizons.rejects(record.clock, in: hash.partition),
             store.find(record.key, hash)?.version != record.version,
             context.configuration.plantedBug != .replayAfterPurge
         {
-            return answerBehindFence(record, hash, expected: expected, &context)
+            return belowHorizonReply(record, hash, expected: expected, &context)
         }
         let promise = promises.isEmpty ? nil : promises.ballot(of: hash)
-        if let promise, let reply = answer(record, hash, promising: promise, to: ballot) {
+        if let promise, let reply = promiseRejection(record, hash, promising: promise, to: ballot) {
             return reply
         }
         switch store.merge(record, hash: hash, ifNotAbove: expected) {
         case .accepted, .identical:
-            if !awaited.isEmpty, !record.isTombstone, awaited.contains(hash) {
-                context.events.append(.arrived(hash))
+            if !blockedKeys.isEmpty, !record.isTombstone, blockedKeys.contains(hash) {
+                context.events.append(.awaitedKeyWritten(hash))
             }
             // A later atomic command's write also ends the promise, however it arrives. Its result
             // does not include the promised command, so that command's write must not be
             // acknowledged as applied and overwritten.
             if let promise,
                 promise == record.version || ballot == record.version
-                    || promise < record.version && record.version.isOperation
+                    || promise < record.version && record.version.isReadModifyWrite
             {
                 promises.end(upTo: record.version, of: hash)
             } else if promise != nil {
-                promises.took(record.version, of: hash)
+                promises.recordReadRepair(record.version, of: hash)
             }
-            return partitions.countsForQuorum(hash.partition) ? .accepted : .held
+            return partitions.countsForQuorum(hash.partition) ? .accepted : .acceptedWhileRecovering
         // Only newer writes have arrived since the atomic command's read, so its write counts as
         // applied and then overwritten.
         case .superseded where promise == record.version:
             promises.end(upTo: record.version, of: hash)
-            store.noteOvertaken(record.version)
-            return partitions.countsForQuorum(hash.partition) ? .accepted : .held
-        case .differing:
-            reused(record, &context)
+            store.recordSuperseded(record.version)
+            return partitions.countsForQuorum(hash.partition) ? .accepted : .acceptedWhileRecovering
+        case .conflictingValue:
+            reportVersionReuse(record, &context)
             return .refused(.badRequest)
         // A version at least as new was evicted here, so the write needs no hint.
-        case .evicted(let limit): return refused(record, behind: limit, context)
+        case .evicted(let limit): return belowLimitReply(record, upTo: limit, context)
         case .superseded(let version):
             return context.configuration.plantedBug == .countSupersededAsAck
-                ? .accepted : superseded(record, by: version, context)
+                ? .accepted : supersededReply(record, by: version, context)
         case .overloaded:
             context.metrics.overloaded += 1
             // Other owners may accept this write after their next comparison with this node, hence
             // the delay.
-            noteMissed(record.partition, delay: context.configuration.repair.settling, context)
+            markBehind(record.partition, delay: context.configuration.repair.gracePeriod, context)
             return .overloaded
         }
     }
 
     /// Turns the rejection of this node's own delayed write into an ack where `mergeOwn` allows.
-    mutating func settled(
-        _ answer: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash
+    mutating func resolveOwnWrite(
+        _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash
     ) -> WriteCoordinator.Reply {
-        switch answer {
-        case .superseded, .forgotten: break
-        default: return answer
+        switch reply {
+        case .superseded, .supersededMayHaveHeld: break
+        default: return reply
         }
         guard partitions.countsForQuorum(record.partition),
-            promises.certainlyNone(above: record.version, of: hash)
-        else { return answer }
-        store.noteOvertaken(record.version)
+            promises.isKnownUnpromised(above: record.version, of: hash)
+        else { return reply }
+        store.recordSuperseded(record.version)
         return .accepted
     }
 
     /// Merges a record that anti-entropy or recovery copied from another owner.
     mutating func merge(
-        copy record: RecordView, from sender: FenceMark, _ merged: inout MergedCopies,
+        copy record: RecordView, from sender: PurgeHorizon, _ merged: inout CopyMergeResult,
         _ context: inout NodeContext
     ) {
-        guard fenceTable.admits(record.clock, of: record.partition, from: sender) else {
-            context.metrics.fences.fencedCopies += 1
-            merged.isWhole = false
+        guard horizons.admits(record.clock, of: record.partition, from: sender) else {
+            context.metrics.tombstoneGC.rejectedCopies += 1
+            merged.isComplete = false
             return
         }
         // A timestamp too far ahead is skipped until the local clock approaches it (V3). The copy
         // is then incomplete, as it is when the store is full.
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
-            merged.isWhole = false
+            merged.isComplete = false
             return
         }
         let hash = store.hash(of: record.key, partition: record.partition)
         // A promise blocks this record. It is copied again after the atomic command has ended (C2).
         let promise = promises.isEmpty ? nil : promises.ballot(of: hash)
         if let promise, record.version < promise {
-            merged.isWhole = false
+            merged.isComplete = false
             return
         }
         switch store.merge(record, hash: hash, isCopy: true) {
         case .accepted:
             merged.accepted += 1
-            if promise != nil, record.version.isOperation {
+            if promise != nil, record.version.isReadModifyWrite {
                 promises.end(upTo: record.version, of: hash)
             }
-        case .overloaded: (merged.isWhole, merged.isFull) = (false, true)
-        case .differing: reused(record, &context)
+        case .overloaded: (merged.isComplete, merged.isFull) = (false, true)
+        case .conflictingValue: reportVersionReuse(record, &context)
         case .evicted:
             context.metrics.evictedCopies += 1
-            EvictionNotice.append(record.key, record.version, to: &merged.decisions)
+            EvictionNotice.append(record.key, record.version, to: &merged.evictionNotices)
         case .identical, .superseded: break
         }
     }
@@ -161,9 +161,9 @@ extension LocalReplica {
     }
 
     /// Sets the keys whose writes raise `InternalEvent.arrived`.
-    mutating func watch(_ keys: Set<KeyHash>) { awaited = keys }
+    mutating func watchBlockedKeys(_ keys: Set<KeyHash>) { blockedKeys = keys }
 
-    mutating func watch(also keys: Set<KeyHash>) { awaited.formUnion(keys) }
+    mutating func watchBlockedKeys(also keys: Set<KeyHash>) { blockedKeys.formUnion(keys) }
 }
 
 // Purge horizons.
@@ -177,9 +177,9 @@ extension LocalReplica {
     mutating func reset(
         _ partition: Partition, upTo limit: HybridClock, evenIfEmpty: Bool = true
     ) -> Bool {
-        fenceTable.begin(partition, above: limit)
-        guard store.forget(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
-        store.forgetEvictions(of: partition)
+        horizons.reset(partition, above: limit)
+        guard store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
+        store.resetEvictionHistory(of: partition)
         if isPersistent { persistence.recordReset(of: partition) }
         return true
     }
@@ -195,46 +195,50 @@ extension LocalReplica {
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
             reset(partition, upTo: limit)
         }
-        promises.outbidAll()
+        promises.preemptAll()
         if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
         return !isPersistent
     }
 
     /// Raises the horizon for a purge round, then returns the digest of the records below it.
-    mutating func vouch(for partition: Partition, upTo limit: HybridClock) -> PartitionDigest {
-        fenceTable.vouch(partition, upTo: limit)
+    mutating func joinPurgeRound(for partition: Partition, upTo limit: HybridClock)
+        -> PartitionDigest
+    {
+        horizons.joinRound(partition, upTo: limit)
         return store.digest(of: partition, upTo: limit)
     }
 
     /// Rejects writes up to `limit` from now on, which is always safe.
     mutating func raiseHorizon(of partition: Partition, to limit: HybridClock) {
-        fenceTable.raise(partition, to: limit)
+        horizons.raise(partition, to: limit)
     }
 
     /// Purges the tombstones up to `limit` and returns their number; nil if this replica did not
     /// take part in the round that agreed on `limit`.
     mutating func purge(_ partition: Partition, upTo limit: HybridClock) -> Int? {
-        fenceTable.settle(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
+        horizons.markStable(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
     }
 
     /// Sets a horizon as if it had been read from a checkpoint, without touching any record.
-    mutating func restoreHorizon(_ entry: FenceTable.Entry) { fenceTable.restore(entry) }
+    mutating func restoreHorizon(_ entry: HorizonTable.Entry) { horizons.restore(entry) }
 }
 
 // Promises.
 extension LocalReplica {
     /// Makes a promise and logs it. Returns false if a higher ballot was promised or the log is
     /// full.
-    mutating func record(
+    mutating func recordPromise(
         _ promise: PromiseMessage, on key: Key, _ hash: KeyHash, _ context: borrowing NodeContext
     ) -> Bool {
-        let (ballot, program) = (promise.ballot, promise.program)
-        guard promises.grant(ballot, key, hash, for: program, now: context.now.instant) else {
+        let (ballot, transaction) = (promise.ballot, promise.transaction)
+        guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
             return false
         }
         // A single node logs no promise, because no peer could rely on it after a restart.
         if context.isSoleOwner { return true }
-        if persistence.append(.promise(ballot, key, program: program), to: &store) { return true }
+        if persistence.append(.promise(ballot, key, transaction: transaction), to: &store) {
+            return true
+        }
         promises.release(ballot, of: hash)
         return false
     }
@@ -245,11 +249,13 @@ extension LocalReplica {
     }
 
     /// Detaches the intents of a transaction whose outcome is known.
-    mutating func freeIntents(of program: CommitRecord.ID) { promises.free(from: program) }
+    mutating func freeIntents(of transaction: CommitRecord.ID) {
+        promises.clearIntents(of: transaction)
+    }
 
     mutating func overduePromises(
         since time: Instant, now: Instant
-    ) -> (keys: [Key], programs: [CommitRecord.ID]) {
+    ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
         promises.overdue(since: time, now: now)
     }
 }
@@ -262,27 +268,27 @@ extension LocalReplica {
         -> RecordView?
     {
         if let record = store.load(key, hash) { return record }
-        if store.hasDamaged { repairDamage(&context) }
+        if store.hasCorruptRecords { recoverCorruptPartitions(&context) }
         return nil
     }
 
     /// Drops corrupt records and starts recovering their partitions from the other owners.
-    mutating func drop(_ damaged: [Key], _ context: inout NodeContext) {
-        guard !damaged.isEmpty else { return }
-        for key in damaged { store.dropDamaged(key) }
-        repairDamage(&context)
+    mutating func dropCorrupt(_ corrupt: [Key], _ context: inout NodeContext) {
+        guard !corrupt.isEmpty else { return }
+        for key in corrupt { store.dropCorrupt(key) }
+        recoverCorruptPartitions(&context)
     }
 
     /// Salvages an on-disk segment in which corruption was found, and recovers the affected
     /// partitions.
     mutating func salvage(_ serial: UInt64, _ context: inout NodeContext) {
         store.salvage(serial: serial)
-        repairDamage(&context)
+        recoverCorruptPartitions(&context)
     }
 
-    private mutating func repairDamage(_ context: inout NodeContext) {
-        let damaged = store.takeDamaged()
-        recover(damaged, &context)
+    private mutating func recoverCorruptPartitions(_ context: inout NodeContext) {
+        let corrupt = store.takeCorruptPartitions()
+        recover(corrupt, &context)
     }
 
     /// Verifies every record of a partition. If one was corrupt, the caller must call
@@ -292,96 +298,102 @@ extension LocalReplica {
 
 // Eviction, expiry, compaction and indexes.
 extension LocalReplica {
-    mutating func beginUpkeep(_ context: borrowing NodeContext) { upkeep.begin(&store, context) }
+    mutating func beginMaintenance(_ context: borrowing NodeContext) {
+        maintenance.beginCycle(&store, context)
+    }
 
-    mutating func continueUpkeep(_ context: borrowing NodeContext) { upkeep.goOn(&store, context) }
+    mutating func continueMaintenance(_ context: borrowing NodeContext) {
+        maintenance.runSlice(&store, context)
+    }
 
-    mutating func takeEvictionNotices() -> [UInt8] { store.takeDecisions() }
+    mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
 
     /// Evicts a key that another owner has evicted.
     mutating func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version) {
-        _ = store.letGo(of: key, hash, upTo: version)
+        _ = store.evictRecord(of: key, hash, upTo: version)
     }
 
     /// Merges the eviction history of another owner.
     ///
     /// - Parameter keyHashes: the keys that the other owner stores; nil if they are the same as
     ///   here.
-    mutating func learn(
-        _ evictions: EvictionList, of partition: Partition, holding names: Set<UInt64>?
+    mutating func mergeEvictionHistory(
+        _ evictions: EvictionList, of partition: Partition, holding keyHashes: Set<UInt64>?
     ) {
-        store.learnEvictions(
-            of: partition, floor: evictions.floor, evictions.entries, holding: names)
+        store.mergeEvictionHistory(
+            of: partition, floor: evictions.floor, evictions.entries, holding: keyHashes)
     }
 
-    mutating func findIndexableSegments() { store.lookAtSegments() }
+    mutating func findIndexableSegments() { store.tickIndexing() }
 
-    mutating func attach(_ index: SearchIndex, to order: IndexingOrder) -> Bool {
-        store.attach(index, to: order)
+    mutating func attach(_ index: SearchIndex, to job: SegmentIndexingJob) -> Bool {
+        store.attach(index, to: job)
     }
 
-    mutating func collectKeyEvents(_ wanted: KeyEvents.Wanted) { store.keyEvents.wanted = wanted }
+    mutating func collectKeyEvents(_ filter: KeyspaceEventBuffer.Filter) {
+        store.keyspaceEvents.filter = filter
+    }
 
-    mutating func takeKeyEvents() -> [KeyEvents.Event] { store.keyEvents.take() }
+    mutating func takeKeyEvents() -> [KeyspaceEventBuffer.Event] { store.keyspaceEvents.take() }
 
-    mutating func takeNewPieces() -> [Key] { store.takeNewPieces() }
+    mutating func takeNewChunks() -> [Key] { store.takeNewChunks() }
 
-    mutating func takeUpcomingPage() -> UpcomingPage? { store.takeUpcomingPage() }
+    mutating func takeUpcomingPage() -> UpcomingHugePage? { store.takeUpcomingPage() }
 }
 
 // Persistence.
 extension LocalReplica {
     /// Whether the records are also written to a data directory.
-    package var isPersistent: Bool { store.keeper != nil }
+    package var isPersistent: Bool { store.segmentLog != nil }
 
     /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
-    mutating func restore(_ kept: KeptRecords, _ context: inout NodeContext) {
-        persistence.restore(kept, &store, &fenceTable, &promises, &context)
-        if !kept.segments.isEmpty { partitions.waitForTime() }
+    mutating func restore(_ persisted: PersistedRecords, _ context: inout NodeContext) {
+        persistence.restore(persisted, &store, &horizons, &promises, &context)
+        if !persisted.segments.isEmpty { partitions.waitForTime() }
     }
 
     /// Passes on the bytes that were appended to the log since the last call.
-    mutating func keepAll(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
-        persistence.appendChanges(of: &fenceTable, to: &store)
-        store.keepAll(body)
+    mutating func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
+        persistence.appendChanges(of: &horizons, to: &store)
+        store.drainUnpersisted(body)
     }
 
-    mutating func noteClock(_ context: borrowing NodeContext) {
+    mutating func persistClock(_ context: borrowing NodeContext) {
         persistence.appendClock(to: &store, context)
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
-    mutating func takeMarks(
+    mutating func makeCheckpoint(
         _ context: borrowing NodeContext
-    ) -> (marks: KeptMarks, freed: [UInt64]) {
+    ) -> (checkpoint: Checkpoint, freed: [UInt64]) {
         let isComplete = isComplete(context)
-        let marks = persistence.takeCheckpoint(
-            of: store, fenceTable, promises, isComplete: isComplete, context)
-        return (marks, store.takeFreed())
+        let checkpoint = persistence.takeCheckpoint(
+            of: store, horizons, promises, isComplete: isComplete, context)
+        return (checkpoint, store.takeFreed())
     }
 
-    mutating func marksWereKept(_ noted: UInt64, _ context: inout NodeContext) {
-        persistence.checkpointWasWritten(noted, &context)
+    mutating func checkpointWasWritten(_ metadataSequence: UInt64, _ context: inout NodeContext) {
+        persistence.checkpointWasWritten(metadataSequence, &context)
     }
 
     /// Starts the version history after a restart. A previous boot may have held any version up to
     /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
     /// history cannot start until the cluster time is known.
-    mutating func rememberFromNow(_ context: borrowing NodeContext) {
-        if persistence.isWhole { return remember(after: persistence.restored) }
+    mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
+        if persistence.isIntact { return startHistory(after: persistence.restoredClock) }
         persistence.lacksHistory = !context.time.isKnown
-        guard context.time.isKnown else { return remember(after: HybridClock(rawValue: .max)) }
+        guard context.time.isKnown else { return startHistory(after: HybridClock(rawValue: .max)) }
         // `context.now` may still come from a local clock that was just found to be wrong.
         var time = context.time
-        let present = max(time.moment(context.now).wall, context.clock.latest.wall)
-        remember(after: HybridClock(present + VersionClock.tolerance))
+        let present = max(time.corrected(context.now).wall, context.clock.latest.wall)
+        startHistory(after: HybridClock(present + VersionClock.tolerance))
     }
 
     /// Starts recording overwritten versions and replies to atomic commands, which other owners and
     /// coordinators may query. Both histories are incomplete for timestamps up to `start`.
-    mutating func remember(after start: HybridClock) {
-        store.rememberPast(after: start)
-        keptAnswers.begin(after: start)
+    mutating func startHistory(after start: HybridClock) {
+        store.enableVersionHistory(after: start)
+        replyCache.begin(after: start)
     }
 
     /// Drops all records, for a node that restarts under another id. Returns the files that the new
@@ -391,14 +403,14 @@ extension LocalReplica {
         return (store.takeFreed(), store.nextSerial)
     }
 
-    mutating func succeed(_ retired: (freed: [UInt64], next: UInt64)) {
-        store.succeed(freed: retired.freed, next: retired.next)
+    mutating func inheritFiles(_ retired: (freed: [UInt64], next: UInt64)) {
+        store.inheritLog(freed: retired.freed, next: retired.next)
     }
 }
 
 // Planted bugs, which break the invariants so that the simulator can show that it finds them.
 extension LocalReplica {
-    mutating func purgeWithoutAgreement(_ partition: Partition, behind limit: HybridClock) {
+    mutating func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridClock) {
         _ = store.purge(partition, behind: limit)
     }
 

@@ -11,55 +11,55 @@ struct MissedWrites {
         /// Any missing write was acknowledged before this time.
         var end: Instant
         /// The owners that this replica has matched since `end`.
-        var equals: [NodeID] = []
+        var matchedOwners: [NodeID] = []
     }
 
     private var gaps: [Partition: Gap] = [:]
 
     /// The time of the next comparison with the other owners, and the backoff after it.
     private var nextComparison = Instant.start
-    private var pause = Self.shortestPause
+    private var backoff = Self.minBackoff
 
-    private static let shortestPause = Duration.milliseconds(200)
-    private static let longestPause = Duration.seconds(600)
+    private static let minBackoff = Duration.milliseconds(200)
+    private static let maxBackoff = Duration.seconds(600)
 
     var count: Int { gaps.count }
 
     func contains(_ partition: Partition) -> Bool { !gaps.isEmpty && gaps[partition] != nil }
 
-    mutating func note(_ partition: Partition, before end: Instant) {
+    mutating func markBehind(_ partition: Partition, before end: Instant) {
         if gaps.isEmpty { compareSoon() }
         gaps[partition] = Gap(end: max(end, gaps[partition]?.end ?? end))
     }
 
     /// Makes a comparison due immediately and resets the backoff.
-    mutating func compareSoon() { (nextComparison, pause) = (.start, Self.shortestPause) }
+    mutating func compareSoon() { (nextComparison, backoff) = (.start, Self.minBackoff) }
 
     /// Records that this replica has everything that `owner` had at `time`.
     ///
     /// - Parameter needed: how many owners must match before the partition has caught up.
-    mutating func confirm(
+    mutating func recordMatch(
         _ partition: Partition, by owner: NodeID, at time: Instant, needed: Int
     ) {
-        guard let gap = gaps[partition], time >= gap.end, !gap.equals.contains(owner) else {
+        guard let gap = gaps[partition], time >= gap.end, !gap.matchedOwners.contains(owner) else {
             return
         }
-        if gap.equals.count + 1 >= needed {
+        if gap.matchedOwners.count + 1 >= needed {
             gaps[partition] = nil
         } else {
-            gaps[partition]?.equals.append(owner)
+            gaps[partition]?.matchedOwners.append(owner)
         }
     }
 
-    mutating func forget(where isOver: (Partition) -> Bool) {
-        gaps = gaps.filter { !isOver($0.key) }
+    mutating func removeAll(where shouldRemove: (Partition) -> Bool) {
+        gaps = gaps.filter { !shouldRemove($0.key) }
     }
 
     /// Returns true if a comparison with the other owners is due, and schedules the next one.
-    mutating func takeComparison(now: Instant) -> Bool {
+    mutating func takeDueComparison(now: Instant) -> Bool {
         guard !gaps.isEmpty, nextComparison <= now else { return false }
-        nextComparison = now + pause
-        pause = min(pause * 2, Self.longestPause)
+        nextComparison = now + backoff
+        backoff = min(backoff * 2, Self.maxBackoff)
         return true
     }
 }

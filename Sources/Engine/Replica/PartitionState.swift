@@ -31,5 +31,5 @@ extension LocalReplica {
     }
 
     /// The number of partitions that are still being copied from other owners.
-    package var unsynced: Int { partitions.recoveringCount }
+    package var recoveringCount: Int { partitions.recoveringCount }
 }

@@ -41,7 +41,7 @@ struct PartitionStates {
             return
         }
         recovery?.adopt(topology)
-        missed.forget { !topology.isOwner(node, of: $0) }
+        missed.removeAll { !topology.isOwner(node, of: $0) }
     }
 
     mutating func waitForTime() { waitsForTime = true }
@@ -55,7 +55,7 @@ extension PartitionStates {
         recovery = RecoveryTracker(node: node, topology: topology, isRecovering: true)
     }
 
-    mutating func beginRecovery(of partition: Partition) { recovery?.forget(partition) }
+    mutating func beginRecovery(of partition: Partition) { recovery?.restartRecovery(partition) }
 
     /// Returns up to `limit` partition copies that recovery still needs.
     func pendingCopies(limit: Int, isReachable: (NodeID) -> Bool) -> [RecoveryTracker.Exchange] {
@@ -63,31 +63,31 @@ extension PartitionStates {
     }
 
     /// Records that all of a peer's records of the partition have been merged.
-    mutating func copied(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) {
-        recovery?.reconciled(partition, with: peer, isWhole: peerIsInSync)
+    mutating func recordCopy(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) {
+        recovery?.recordReconciled(partition, with: peer, isPeerInSync: peerIsInSync)
     }
 }
 
 // Catching up (G2).
 extension PartitionStates {
     /// Records that writes acknowledged before `end` may be missing.
-    mutating func fellBehind(in partition: Partition, before end: Instant) {
-        missed.note(partition, before: end)
+    mutating func markBehind(in partition: Partition, before end: Instant) {
+        missed.markBehind(partition, before: end)
     }
 
     /// Records that the replica has everything that `owner` had at `time`.
     ///
     /// - Parameter needed: how many owners must match before the partition is in sync.
-    mutating func matched(
+    mutating func recordMatch(
         _ partition: Partition, with owner: NodeID, at time: Instant, needed: Int
     ) {
-        missed.confirm(partition, by: owner, at: time, needed: needed)
+        missed.recordMatch(partition, by: owner, at: time, needed: needed)
     }
 
     mutating func compareSoon() { missed.compareSoon() }
 
     /// Returns true if a comparison with the other owners is due, and schedules the next one.
-    mutating func takeComparison(now: Instant) -> Bool { missed.takeComparison(now: now) }
+    mutating func takeDueComparison(now: Instant) -> Bool { missed.takeDueComparison(now: now) }
 
     /// Records that the node is isolated now, and returns for how long it has been.
     mutating func continueIsolation(now: Instant) -> Duration {

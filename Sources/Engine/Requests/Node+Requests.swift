@@ -3,7 +3,7 @@ import GrepvineStorage
 
 /// Validation and dispatch of client requests from all front ends.
 extension Node {
-    mutating func onRequest(_ request: Request, _ id: RequestID, deadline: Duration?) {
+    mutating func handleRequest(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .grepNext, .grepCancel: break
         default: context.metrics.requests += 1
@@ -15,21 +15,23 @@ extension Node {
             return start(request, id, deadline: deadline)
         }
         var id = id
-        id.line = KeyOrder.line(of: id.session, key)
-        guard context.replies.order.enter(id.line, request, id, deadline: end) else { return }
+        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
+        guard context.replies.order.admit(id.keyOrderTicket, request, id, deadline: end) else {
+            return
+        }
         start(request, id, after: .zero, until: end)
     }
 
     /// Starts the queued requests whose predecessor on the same connection and key has its reply.
-    mutating func startWaiting() {
+    mutating func startQueuedRequests() {
         while let (next, written) = context.replies.order.takeReady() {
             guard context.now.instant < next.deadline else {
-                context.reply(.failure(Self.neverBegan), to: next.id)
+                context.reply(.failure(Self.queueTimeout), to: next.id)
                 continue
             }
             // `written` matters only at ONE: a quorum read never returns an older version.
             start(next.request, next.id, after: written, until: next.deadline)
-            passOn()
+            dispatchEvents()
         }
     }
 
@@ -42,8 +44,8 @@ extension Node {
     ) {
         switch request {
         case .get(let key, let level, let atLeast):
-            guard accepts(key, id) else { return }
-            let others = context.replies.order.takeEqual(id.line, to: request)
+            guard validate(key, id) else { return }
+            let others = context.replies.order.takeIdentical(id.keyOrderTicket, to: request)
             let level = level ?? context.configuration.readConsistency
             if atLeast == nil, others.isEmpty, level == .quorum || written == .zero,
                 reads.begin(key, level, id, until: end, &context, replica)
@@ -54,8 +56,8 @@ extension Node {
                 key, level: level, atLeast: atLeast ?? written, purpose: .get(id, others),
                 deadline: end, &context, &replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
-            guard accepts(key, id), accepts(value, id), context.knowsTime(id),
-                accepts(retrying, keepingExpiry: expiration == .keep, id)
+            guard validate(key, id), validate(value, id), context.requireClusterTime(id),
+                validate(retrying, keepingExpiry: expiration == .keep, id)
             else { return }
             if retrying == nil, (level ?? context.configuration.writeConsistency) == .quorum,
                 writes.begin(
@@ -65,40 +67,42 @@ extension Node {
             }
             let mutation = Mutation(
                 key: key, contentType: contentType, value: value,
-                place: retrying.map(Mutation.Place.again) ?? .now)
+                versionChoice: retrying.map(Mutation.VersionChoice.reusing) ?? .now)
             set(mutation, expiration, level: level, id, deadline: end)
         case .delete(let key, let level, let retrying):
-            guard accepts(key, id), context.knowsTime(id),
-                accepts(retrying, keepingExpiry: false, id)
+            guard validate(key, id), context.requireClusterTime(id),
+                validate(retrying, keepingExpiry: false, id)
             else { return }
             let level = level ?? context.configuration.writeConsistency
             reads.read(
                 key, level: level, atLeast: written,
                 purpose: .delete(id, level, retrying: retrying), deadline: end, &context, &replica)
         case .expire(let key, let expiration, let level):
-            guard accepts(key, id), context.knowsTime(id) else { return }
+            guard validate(key, id), context.requireClusterTime(id) else { return }
             let level = level ?? context.configuration.writeConsistency
             reads.read(
                 key, level: level, atLeast: written,
                 purpose: .expire(ExpiryChange(request: id, expiration: expiration, level: level)),
                 deadline: end, &context, &replica)
-        case .operate(let key, let operation):
-            guard accepts(key, id) else { return }
-            if let read = CollectionRead(operation), context.isOwner(of: Partition(of: key)),
+        case .atomic(let key, let command):
+            guard validate(key, id) else { return }
+            if let read = CollectionRead(command), context.isOwner(of: Partition(of: key)),
                 let page = read.reply(localChunk: {
-                    Operations.localChunk($0, of: key, &context, &replica)
+                    AtomicCommands.localChunk($0, of: key, &context, &replica)
                 })
             {
-                return context.reply(.operated(page, .zero), to: id)
+                return context.reply(.atomic(page, .zero), to: id)
             }
-            guard context.knowsTime(id) else { return }
-            let more = operation.mayJoin ? context.replies.order.takeOperations(id.line) : []
+            guard context.requireClusterTime(id) else { return }
+            let more =
+                command.isBatchable
+                ? context.replies.order.takeBatchableCommands(id.keyOrderTicket) : []
             guard !more.isEmpty else {
-                return operations.operate(
-                    operation, on: key, .client(id), until: end, &context, &replica)
+                return atomicCommands.execute(
+                    command, on: key, .client(id), until: end, &context, &replica)
             }
-            operations.operate(
-                Operation(together: [operation] + more.map(\.operation)), on: key,
+            atomicCommands.execute(
+                AtomicCommand(batching: [command] + more.map(\.operation)), on: key,
                 .clients([id] + more.map(\.id)), until: end, &context, &replica)
         default: break
         }
@@ -107,26 +111,31 @@ extension Node {
     /// Starts a request that does not read or write a single key.
     private mutating func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
-        case .get, .set, .delete, .expire, .operate: break
+        case .get, .set, .delete, .expire, .atomic: break
         case .grep(let query):
-            guard context.topology != nil else { return context.reply(.failure(notReady), to: id) }
+            guard context.topology != nil else {
+                return context.reply(.failure(notReadyFailure), to: id)
+            }
             greps.begin(query, id, deadline: deadline, &context, replica)
         case .grepNext(let stream): greps.next(stream, id, &context)
         case .grepCancel(let stream): greps.cancel(stream, id, &context)
         case .topology:
-            context.reply(context.topology.map(Response.topology) ?? .failure(notReady), to: id)
+            context.reply(
+                context.topology.map(Response.topology) ?? .failure(notReadyFailure), to: id)
         case .members: context.reply(.members(members()), to: id)
-        case .explain(let key): context.reply(explanation(of: key), to: id)
+        case .explain(let key): context.reply(keyPlacement(of: key), to: id)
         case .flush:
-            guard context.topology != nil else { return context.reply(.failure(notReady), to: id) }
+            guard context.topology != nil else {
+                return context.reply(.failure(notReadyFailure), to: id)
+            }
             flushes.begin(id, &context, &replica)
         case .settings: context.reply(.settings(context.configuration.settings), to: id)
-        case .condition: context.reply(.condition(condition), to: id)
+        case .health: context.reply(.health(health), to: id)
         case .keyring(let request): keyring.onKeyring(request, id, &context)
-        case .repair(let request): context.reply(repaired(request), to: id)
+        case .repair(let request): context.reply(handleRepairRequest(request), to: id)
         case .chaos(let request):
             guard context.configuration.allowsChaos else {
-                return context.reply(.failure(Self.chaosIsOff), to: id)
+                return context.reply(.failure(Self.chaosDisabled), to: id)
             }
             context.effects.append(.chaos(request, id))
         }
@@ -141,10 +150,10 @@ extension Node {
         switch expiration {
         case .never, .keep: break
         case .at(let time): mutation.expiry = time
-        case .after(let time): mutation.lifetime = time
+        case .after(let time): mutation.ttl = time
         }
-        let isRetry = mutation.place != .now
-        if expiration == .keep || (!isRetry && mustLookFirst(mutation.key, level)) {
+        let isRetry = mutation.versionChoice != .now
+        if expiration == .keep || (!isRetry && needsReadBeforeWrite(mutation.key, level)) {
             let purpose = PendingRead.Purpose.set(
                 id, mutation, level: level, keepsExpiry: expiration == .keep)
             return reads.read(
@@ -161,7 +170,7 @@ extension Node {
     /// applies if this node is not an owner and an owner is unreachable. After a conflict, the
     /// coordinator could then not prove that no read has returned the first version, which a retry
     /// with a new version requires (W2).
-    private func mustLookFirst(_ key: Key, _ level: Consistency) -> Bool {
+    private func needsReadBeforeWrite(_ key: Key, _ level: Consistency) -> Bool {
         let partition = Partition(of: key)
         guard level != .one, !context.isOwner(of: partition), let topology = context.topology else {
             return false
@@ -169,26 +178,26 @@ extension Node {
         return !topology.owners(of: partition).allSatisfy { context.isReachable($0) }
     }
 
-    private mutating func accepts(_ key: Key, _ id: RequestID) -> Bool {
+    private mutating func validate(_ key: Key, _ id: RequestID) -> Bool {
         if context.topology == nil {
-            context.reply(.failure(notReady), to: id)
+            context.reply(.failure(notReadyFailure), to: id)
             return false
         }
-        guard let refusal = context.refusal(ofKey: key.bytes.count) else { return true }
-        context.reply(.failure(refusal), to: id)
+        guard let failure = context.sizeFailure(ofKey: key.bytes.count) else { return true }
+        context.reply(.failure(failure), to: id)
         return false
     }
 
-    private mutating func accepts(_ value: [UInt8], _ id: RequestID) -> Bool {
-        guard let refusal = context.refusal(ofValue: value.count) else { return true }
-        context.reply(.failure(refusal), to: id)
+    private mutating func validate(_ value: [UInt8], _ id: RequestID) -> Bool {
+        guard let failure = context.sizeFailure(ofValue: value.count) else { return true }
+        context.reply(.failure(failure), to: id)
         return false
     }
 
     /// Validates the version of a client's retry, and replies with a failure if it is invalid. The
     /// version must not be too far ahead of this node's clock, and the retry must not preserve the
     /// expiry.
-    private mutating func accepts(
+    private mutating func validate(
         _ retrying: Version?, keepingExpiry: Bool, _ id: RequestID
     ) -> Bool {
         guard let retrying else { return true }
@@ -204,22 +213,25 @@ extension Node {
 
 /// The failures with which a node rejects requests.
 extension Node {
-    var notReady: Failure {
-        Failure(.notReady, "this node has not joined a cluster yet: \(formation.waiting(context))")
+    var notReadyFailure: Failure {
+        Failure(
+            .notReady, "this node has not joined a cluster yet: \(formation.statusMessage(context))"
+        )
     }
 
-    private static let neverBegan = Failure(
+    private static let queueTimeout = Failure(
         .timedOut,
         "timed out waiting for an earlier request for the same key on this connection;"
             + " nothing was written")
 
-    private static let chaosIsOff = Failure(
+    private static let chaosDisabled = Failure(
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
     /// The stored expiry may have changed since the first attempt, and one version must always
     /// identify the same record (V2).
     private static let retryKeepsExpiry = Failure(
-        .badRequest, "a retry under the same version cannot preserve the expiry: send a new write instead")
+        .badRequest,
+        "a retry under the same version cannot preserve the expiry: send a new write instead")
 
     private static func versionAhead(_ version: Version) -> Failure {
         Failure(

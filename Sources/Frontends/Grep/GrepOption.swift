@@ -5,7 +5,7 @@ import GrepvineSearch
 /// The definition of one grep option, shared by the Redis and HTTP front ends. `IGNORECASE` in a
 /// Redis command is `ignorecase` in a JSON object or a URL query.
 struct GrepOption: Sendable {
-    typealias SetNumber = @Sendable (inout GrepAsk, Int) -> Void
+    typealias SetNumber = @Sendable (inout ParsedGrepRequest, Int) -> Void
     typealias SetBytes = @Sendable (inout GrepQuery, [UInt8]) -> Void
 
     enum Kind: Sendable {
@@ -14,9 +14,9 @@ struct GrepOption: Sendable {
         case bytes(SetBytes)
         /// A key and one of its versions: two arguments in a Redis command, `KEY=VERSION` over
         /// HTTP.
-        case seen(@Sendable (inout GrepQuery, GrepQuery.Seen) -> Void)
+        case keyVersion(@Sendable (inout GrepQuery, GrepQuery.KeyVersion) -> Void)
         case text(
-            longest: Int = DocumentFilter.longestText,
+            maxLength: Int = DocumentFilter.maxTextLength,
             @Sendable (inout GrepQuery, String) throws(GrepOptionError) -> Void)
     }
 
@@ -31,11 +31,11 @@ struct GrepOption: Sendable {
     }
 
     /// Number of arguments that follow the option's name in a Redis command.
-    var words: Int {
+    var argumentCount: Int {
         switch kind {
         case .flag: 0
         case .number, .bytes, .text: 1
-        case .seen: 2
+        case .keyVersion: 2
         }
     }
 
@@ -43,14 +43,14 @@ struct GrepOption: Sendable {
         switch kind {
         case .flag: "true or false"
         case .number: "a number"
-        case .bytes, .text, .seen:
+        case .bytes, .text, .keyVersion:
             isRepeatable ? "a string or an array of strings" : "a string"
         }
     }
 
-    static let mostContext = 10_000
-    static let longestTimeout = 600_000
-    static let mostBytes = 1 << 50
+    static let maxContextLines = 10_000
+    static let maxTimeoutMilliseconds = 600_000
+    static let maxByteLimit = 1 << 50
 
     static let table: [GrepOption] = [
         GrepOption("prefix", .bytes { $0.keyPrefix = $1 }),
@@ -61,20 +61,23 @@ struct GrepOption: Sendable {
         GrepOption("ignorecase", .flag { $0.options.ignoresCase = true }),
         GrepOption("word", .flag { $0.options.wholeWords = true }),
         GrepOption("invert", .flag { $0.options.inverted = true }),
-        GrepOption("count", .flag { $0.output = .counts }),
+        GrepOption("count", .flag { $0.output = .lineCounts }),
         GrepOption("files", .flag { $0.output = .keys }),
-        GrepOption("before", .number(0...mostContext) { $0.query.before = $1 }),
-        GrepOption("after", .number(0...mostContext) { $0.query.after = $1 }),
+        GrepOption("before", .number(0...maxContextLines) { $0.query.contextBefore = $1 }),
+        GrepOption("after", .number(0...maxContextLines) { $0.query.contextAfter = $1 }),
         GrepOption(
             "context",
-            .number(0...mostContext) { ($0.query.before, $0.query.after) = ($1, $1) }),
+            .number(0...maxContextLines) {
+                ($0.query.contextBefore, $0.query.contextAfter) = ($1, $1)
+            }),
         GrepOption("max", .number(1...Int(Int32.max)) { $0.query.limitPerDocument = $1 }),
         GrepOption("limit", .number(1...Int(Int32.max)) { $0.query.limit = $1 }),
-        GrepOption("maxbytes", .number(1...mostBytes) { $0.query.maxBytes = $1 }),
-        GrepOption("maxreplybytes", .number(1...mostBytes) { $0.query.maxAnswer = $1 }),
-        GrepOption("cursor", .text(longest: GrepCursor.longest) { $0.cursor = $1 }),
-        GrepOption("atleast", .seen { $0.atLeast.append($1) }, isRepeatable: true),
-        GrepOption("timeout", .number(1...longestTimeout) { $0.timeout = .milliseconds($1) }),
+        GrepOption("maxbytes", .number(1...maxByteLimit) { $0.query.maxBytes = $1 }),
+        GrepOption("maxreplybytes", .number(1...maxByteLimit) { $0.query.maxReplyBytes = $1 }),
+        GrepOption("cursor", .text(maxLength: GrepCursor.maxLength) { $0.cursor = $1 }),
+        GrepOption("atleast", .keyVersion { $0.atLeast.append($1) }, isRepeatable: true),
+        GrepOption(
+            "timeout", .number(1...maxTimeoutMilliseconds) { $0.timeout = .milliseconds($1) }),
     ]
 
     /// Returns the option with the given lower-case name.
@@ -88,8 +91,8 @@ struct GrepOption: Sendable {
     @Sendable private static func addGlob(
         _ query: inout GrepQuery, _ glob: String
     ) throws(GrepOptionError) {
-        guard query.filter.globs.count < DocumentFilter.mostGlobs else {
-            throw GrepOptionError("too many globs, the limit is \(DocumentFilter.mostGlobs)")
+        guard query.filter.globs.count < DocumentFilter.maxGlobs else {
+            throw GrepOptionError("too many globs, the limit is \(DocumentFilter.maxGlobs)")
         }
         query.filter.globs.append(glob)
     }

@@ -20,7 +20,7 @@ struct HTTPRoute: Sendable {
 
     /// Returns the route for a request. Throws 404 for an unknown path and 405 for a method that is
     /// not allowed.
-    static func of(_ request: HTTPRequest) throws(HTTPProblem) -> HTTPRoute {
+    static func matching(_ request: HTTPRequest) throws(HTTPProblem) -> HTTPRoute {
         guard let route = table.first(where: { $0.path == request.path }) else {
             let paths = table.map(\.path).joined(separator: ", ")
             throw HTTPProblem(

@@ -7,46 +7,46 @@ package import GrepvineTransport
 /// peer. It does no I/O: it parses an input buffer, calls the node and fills an output buffer.
 package struct RPCSession {
     package enum State: Hashable, Sendable {
-        case greeting
+        case handshake
         case client
         case peer(NodeID)
         /// No more input is read. Buffered output is still sent.
-        case over
+        case closing
     }
 
     package let id: UInt64
     /// The remote address, for logging.
     package let address: String
-    package private(set) var state = State.greeting
+    package private(set) var state = State.handshake
     /// Number of client requests that have no response yet.
-    package private(set) var open = 0
+    package private(set) var pendingRequests = 0
     /// Sizes of the large values held by pending requests, by request number. `valueBytes` is their
     /// sum.
-    private var values: [UInt64: Int] = [:]
+    private var valueSizes: [UInt64: Int] = [:]
     private var valueBytes = 0
     /// True if the node had no capacity for the next request. The caller retries `receive` once it
     /// has.
-    package private(set) var isStarved = false
+    package private(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next frames are handled.
-    package var wait = ValueWait()
+    package var coldValueWait = ColdValueWait()
     /// Number of upcoming frames that have already been checked for cold values.
-    private var looked = 0
+    private var checkedFrames = 0
     /// Number of items in the current batch frame that have already been replied to.
-    private var answered = 0
+    private var repliedItems = 0
     /// The boot epoch from the peer's handshake, and the peer table's boot counter at the time when
     /// that epoch was last found to be current.
-    private var life: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
-    private let decoder = FrameDecoder(limit: FrameHeader.longestFrame)
+    private var peerBoot: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
+    private let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
     /// Created on demand for the first compressed body.
     private var decompressor: BodyDecompressor?
 
     /// Reading from a client pauses when it has this many pending requests.
-    static let mostOpen = 4096
+    static let maxPendingRequests = 4096
     /// Reading from a client pauses when its pending requests hold this many bytes of values.
-    private static let mostBytes = 16 << 20
+    private static let maxPendingBytes = 16 << 20
     /// Smaller values are not tracked, because `maxPendingRequests` already bounds their total
     /// size.
-    private static let shortest = 4 << 10
+    private static let minTrackedValueSize = 4 << 10
 
     package init(id: UInt64, address: String) {
         self.id = id
@@ -56,8 +56,9 @@ package struct RPCSession {
     /// False while back-pressure applies, while cold values are loading, and once the connection is
     /// closing.
     package var wantsInput: Bool {
-        open < Self.mostOpen && valueBytes < Self.mostBytes && !isStarved && state != .over
-            && !wait.isOn
+        pendingRequests < Self.maxPendingRequests && valueBytes < Self.maxPendingBytes
+            && !isThrottled && state != .closing
+            && !coldValueWait.isWaiting
     }
 
     /// Handles complete frames from `input` until none is left or back-pressure applies.
@@ -65,128 +66,129 @@ package struct RPCSession {
     /// - Parameter canDefer: Whether frames may stay in `input` until their cold values are loaded
     ///   from disk.
     package mutating func receive(
-        _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer, waits: Bool = true
+        _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer, canDefer: Bool = true
     ) {
-        isStarved = false
+        isThrottled = false
         // Check the output size too: a small request can have a large reply, and replica reads
         // reply immediately.
-        while wantsInput, output.count < RedisConnection.pauseOutput {
+        while wantsInput, output.count < RedisConnection.outputHighWaterMark {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore: return
             case .invalid(let error):
-                node.note(invalidFrame: error.description, from: address)
-                state = .over
+                node.record(invalidFrame: error.description, from: address)
+                state = .closing
                 return
             case .frame(let header, let body, let length):
-                if waits, node.replica.store.hasColdValues, answered == 0, mayWait(for: header),
-                    mustWait(input.readable, node)
+                if canDefer, node.replica.store.hasColdValues, repliedItems == 0,
+                    canWaitForColdValues(for: header),
+                    startColdValueWait(input.readable, node)
                 {
                     return
                 }
-                accept(header, body, node: &node, output: &output)
+                handleFrame(header, body, node: &node, output: &output)
                 // A frame that was not handled completely stays in the input and is decoded again.
-                if !isStarved, answered == 0 { input.consume(length) }
+                if !isThrottled, repliedItems == 0 { input.consume(length) }
             }
         }
     }
 
     /// Returns true for an uncompressed read frame, which can be deferred until its cold values are
     /// loaded.
-    private func mayWait(for header: FrameHeader) -> Bool {
+    private func canWaitForColdValues(for header: FrameHeader) -> Bool {
         let kind = FrameKind(rawValue: header.kind)
         return !header.flags.contains(.compressed)
-            && (kind == .read || kind == .gets && state == .client)
+            && (kind == .read || kind == .readBatch && state == .client)
     }
 
     /// Scans the upcoming read frames for cold values, so that the disk can load them in one batch.
     /// Returns true if the session must wait for them.
-    private mutating func mustWait(
+    private mutating func startColdValueWait(
         _ input: UnsafeMutableRawBufferPointer, _ node: borrowing Node
     ) -> Bool {
-        looked -= 1
-        guard looked < 0 else { return false }
-        looked = 0
+        checkedFrames -= 1
+        guard checkedFrames < 0 else { return false }
+        checkedFrames = 0
         var keys: [RecordStore.Prefetch] = []
         var rest = UnsafeRawBufferPointer(input)
-        func want(_ key: UnsafeRawBufferPointer) {
+        func addKey(_ key: UnsafeRawBufferPointer) {
             let hash = node.replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
             keys.append(RecordStore.Prefetch(hash, for: .value))
         }
-        while max(looked, keys.count) < Self.mostAhead,
+        while max(checkedFrames, keys.count) < Self.maxLookahead,
             case .frame(let header, let body, let length) = decoder.decode(rest),
-            mayWait(for: header)
+            canWaitForColdValues(for: header)
         {
-            looked += 1
-            if header.kind == FrameKind.gets.rawValue {
+            checkedFrames += 1
+            if header.kind == FrameKind.readBatch.rawValue {
                 var reader = BatchReader(body)
-                while keys.count < Self.mostAhead + ClientBatch.mostItems,
+                while keys.count < Self.maxLookahead + ClientBatch.maxItems,
                     let (_, key) = reader.nextKey()
-                { want(key) }
+                { addKey(key) }
             } else if let (wantsValue, key) = ReadMessage.decode(body), wantsValue {
-                want(key)
+                addKey(key)
             }
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
-        let isWaiting = wait.begin(node.replica.store.absentValues(of: keys))
+        let isWaiting = coldValueWait.begin(node.replica.store.nonResidentValues(of: keys))
         // The caller handles the first of the checked frames now.
-        if !isWaiting { looked -= 1 }
+        if !isWaiting { checkedFrames -= 1 }
         return isWaiting
     }
 
-    private static let mostAhead = 64
+    private static let maxLookahead = 64
 
-    private mutating func accept(
+    private mutating func handleFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
         output: inout IOBuffer
     ) {
         guard !header.flags.contains(.compressed) else {
-            return inflate(header, body, node: &node, output: &output)
+            return handleCompressedFrame(header, body, node: &node, output: &output)
         }
         switch (state, FrameKind(rawValue: header.kind)) {
-        case (.greeting, .hello): greet(header, body, node: &node, output: &output)
-        case (.client, .request): request(header, body, node: &node, output: &output)
-        case (.client, .write), (.client, .read), (.client, .writes), (.client, .reads),
-            (.client, .gets):
-            answerAsOwner(header, body, node: &node, output: &output)
-        case (.client, .missed):
-            guard !node.keepHint(ofClient: body) else { return }
-            node.note(invalidFrame: "cannot decode missed-write report", from: address)
-            state = .over
+        case (.handshake, .hello): handleHello(header, body, node: &node, output: &output)
+        case (.client, .request): handleRequest(header, body, node: &node, output: &output)
+        case (.client, .write), (.client, .read), (.client, .writeBatch), (.client, .versionBatch),
+            (.client, .readBatch):
+            handleReplicaRequest(header, body, node: &node, output: &output)
+        case (.client, .missedWrite):
+            guard !node.storeHint(fromClient: body) else { return }
+            node.record(invalidFrame: "cannot decode missed-write report", from: address)
+            state = .closing
         case (.peer(let peer), _):
-            guard isPresent(peer, node) else {
-                state = .over
+            guard isCurrentBoot(peer, node) else {
+                state = .closing
                 return
             }
             node.handle(.frame(header, body: body, from: peer), at: node.now)
         default:
-            node.note(invalidFrame: "unexpected frame of kind \(header.kind)", from: address)
-            state = .over
+            node.record(invalidFrame: "unexpected frame of kind \(header.kind)", from: address)
+            state = .closing
         }
     }
 
-    private mutating func answerAsOwner(
+    private mutating func handleReplicaRequest(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
         output: inout IOBuffer
     ) {
-        switch node.answerAsOwner(header, body, after: answered, output: &output) {
-        case .done: answered = 0
-        case .paused(let count): answered = count
+        switch node.serveDirectClient(header, body, after: repliedItems, output: &output) {
+        case .done: repliedItems = 0
+        case .paused(let count): repliedItems = count
         case .invalid:
-            node.note(invalidFrame: "cannot decode replica request", from: address)
-            state = .over
+            node.record(invalidFrame: "cannot decode replica request", from: address)
+            state = .closing
         }
     }
 
     /// Returns false if the peer has restarted since the handshake. Late frames from its previous
     /// boot must be dropped, because they could invalidate what this replica has already reported
     /// to the recovering peer (R5).
-    private mutating func isPresent(_ peer: NodeID, _ node: borrowing Node) -> Bool {
-        guard life.seen != node.context.peers.lives else { return true }
-        life.seen = node.context.peers.lives
-        return node.context.peers.isPresent(life.bootEpoch, of: peer)
+    private mutating func isCurrentBoot(_ peer: NodeID, _ node: borrowing Node) -> Bool {
+        guard peerBoot.seen != node.context.peers.bootsSeen else { return true }
+        peerBoot.seen = node.context.peers.bootsSeen
+        return node.context.peers.isCurrentBoot(peerBoot.bootEpoch, of: peer)
     }
 
-    private mutating func inflate(
+    private mutating func handleCompressedFrame(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
         output: inout IOBuffer
     ) {
@@ -195,59 +197,59 @@ package struct RPCSession {
         // Shrink the buffer, so that one large body does not pin memory for the lifetime of the
         // connection.
         defer { decompressor.shrink() }
-        do throws(BodyError) {
-            let whole = try decompressor.decompress(body, limit: FrameHeader.longestFrame)
+        do throws(DecompressionError) {
+            let decompressed = try decompressor.decompress(body, limit: FrameHeader.maxFrameSize)
             var header = header
             header.flags.remove(.compressed)
             // `decompressed` points into the decompressor's buffer.
             withExtendedLifetime(decompressor) {
-                accept(header, whole, node: &node, output: &output)
+                handleFrame(header, decompressed, node: &node, output: &output)
             }
         } catch {
-            node.note(invalidFrame: error.description, from: address)
-            state = .over
+            node.record(invalidFrame: error.description, from: address)
+            state = .closing
         }
     }
 
-    private mutating func greet(
+    private mutating func handleHello(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
         output: inout IOBuffer
     ) {
-        guard let hello = try? Hello(decoding: body) else {
-            node.note(invalidFrame: "cannot decode handshake", from: address)
-            state = .over
+        guard let hello = try? HandshakeHello(decoding: body) else {
+            node.record(invalidFrame: "cannot decode handshake", from: address)
+            state = .closing
             return
         }
-        switch node.greet(hello, from: address) {
+        switch node.handleHello(hello, from: address) {
         case .success(let welcome):
             let reply = FrameHeader(
                 kind: FrameKind.welcome.rawValue, requestID: header.requestID,
                 epoch: welcome.epoch)
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
-            life = (hello.bootEpoch, node.context.peers.lives)
+            peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)
         case .failure(let error):
             let reply = FrameHeader(
-                kind: FrameKind.refused.rawValue, requestID: header.requestID)
-            output.appendFrame(reply, body: error.refused.encoded())
-            state = .over
+                kind: FrameKind.rejected.rawValue, requestID: header.requestID)
+            output.appendFrame(reply, body: error.rejection.encoded())
+            state = .closing
         }
     }
 
-    private mutating func request(
+    private mutating func handleRequest(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, node: inout Node,
         output: inout IOBuffer
     ) {
         let id = RequestID(session: self.id, number: header.requestID)
         let request = try? Request(decoding: body)
         if let size = request.flatMap({ node.expectedBytes($0) }) {
-            guard node.hasRoom else {
-                isStarved = true
+            guard node.canAcceptRequests else {
+                isThrottled = true
                 return
             }
-            hold(size, for: header.requestID)
+            trackValueSize(size, for: header.requestID)
         }
-        open += 1
+        pendingRequests += 1
         guard let request else {
             let failure = Failure(.badRequest, "cannot decode the request; nothing was executed")
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
@@ -265,17 +267,17 @@ package struct RPCSession {
         node.handle(.request(request, id, deadline: deadline), at: node.now)
     }
 
-    private mutating func hold(_ size: Int, for number: UInt64) {
-        guard size >= Self.shortest else { return }
-        valueBytes += size - (values.updateValue(size, forKey: number) ?? 0)
+    private mutating func trackValueSize(_ size: Int, for number: UInt64) {
+        guard size >= Self.minTrackedValueSize else { return }
+        valueBytes += size - (valueSizes.updateValue(size, forKey: number) ?? 0)
     }
 
     /// Writes the response to request `number` and releases what the request held.
     package mutating func deliver(
         _ response: Response, _ number: UInt64, node: borrowing Node, output: inout IOBuffer
     ) {
-        open -= 1
-        if !values.isEmpty { valueBytes -= values.removeValue(forKey: number) ?? 0 }
+        pendingRequests -= 1
+        if !valueSizes.isEmpty { valueBytes -= valueSizes.removeValue(forKey: number) ?? 0 }
         let header = FrameHeader(
             kind: FrameKind.response.rawValue, requestID: number,
             epoch: node.context.topology?.epoch ?? 0,
@@ -286,7 +288,7 @@ package struct RPCSession {
 
 extension Node {
     /// Counts and logs an invalid frame. The caller closes the connection.
-    package mutating func note(invalidFrame reason: String, from address: String) {
+    package mutating func record(invalidFrame reason: String, from address: String) {
         context.metrics.invalidFrames += 1
         context.log(
             .warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])

@@ -14,38 +14,38 @@ struct ClientState {
     /// Chosen with SELECT.
     var database = 0
     /// The client has at least one Pub/Sub subscription.
-    var isListening = false
+    var isSubscribed = false
     /// The client uses client-side caching (CLIENT TRACKING).
     var isTracking = false
     /// The commands queued since MULTI; nil outside a transaction.
-    var transaction: Transaction?
-    var watched: Watch?
+    var multiState: MultiState?
+    var watched: WatchState?
 
     /// Whether even GET and SET must be dispatched through the command table.
-    var needsGeneralPath: Bool { transaction != nil || isListening || isTracking || database > 0 }
+    var needsGeneralPath: Bool { multiState != nil || isSubscribed || isTracking || database > 0 }
 
     /// True for a subscribed RESP2 client. It cannot distinguish messages from replies, so most
     /// commands are rejected.
-    var onlyListens: Bool { isListening && version == .two }
+    var isInSubscribedMode: Bool { isSubscribed && version == .two }
 
     /// Returns true if `text` has only printable ASCII and no spaces, which separate the fields of
     /// CLIENT LIST.
-    static func isName(_ text: String) -> Bool {
+    static func isValidName(_ text: String) -> Bool {
         text.utf8.allSatisfy { (0x21...0x7e).contains($0) }
     }
 }
 
 /// The commands that a client has queued between MULTI and EXEC.
-struct Transaction {
+struct MultiState {
     /// Each command as its name followed by its arguments.
     var commands: [[[UInt8]]] = []
     var bytes = 0
     /// True if a command was rejected while queueing. EXEC then fails with EXECABORT.
-    var isRefused = false
+    var isAborted = false
 }
 
 /// The keys that a client watches with WATCH, and their versions at that time.
-struct Watch {
+struct WatchState {
     var keys: [Key] = []
     /// Versions received so far, in the order of `keys`. A deleted key has the version of its
     /// tombstone.
@@ -53,7 +53,7 @@ struct Watch {
 }
 
 /// Selects the commands whose replies are suppressed (CLIENT REPLY).
-enum Silence {
+enum ReplySuppression {
     case none
     /// CLIENT REPLY SKIP. `isNew` is true while that command itself is still executing.
     case nextCommand(isNew: Bool)

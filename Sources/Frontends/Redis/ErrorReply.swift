@@ -7,8 +7,8 @@ enum ErrorReply {
     static let wrongType =
         "WRONGTYPE Operation against a key holding the wrong kind of value"
 
-    static func noRoom(_ node: borrowing Node) -> String {
-        node.replica.store.keeper?.refuses == true
+    static func outOfMemory(_ node: borrowing Node) -> String {
+        node.replica.store.segmentLog?.isOutOfSpace == true
             ? "OOM not enough disk space on this node; nothing was written"
             : "OOM command not allowed when used memory > 'max-memory'; nothing was written"
     }
@@ -16,17 +16,17 @@ enum ErrorReply {
     /// Formats a failure as an error reply. Its first word is the error prefix that Redis clients
     /// match on.
     static func text(for failure: Failure) -> String {
-        let word =
+        let prefix =
             switch failure.code {
             case .unavailable, .timedOut, .stale: "NOREPLICAS"
             case .overloaded: "OOM"
             case .notReady: "CLUSTERDOWN"
             default: "ERR"
             }
-        return "\(word) \(failure.message)"
+        return "\(prefix) \(failure.message)"
     }
 
-    static func badName(_ what: String) -> String {
-        "ERR \(what) cannot contain spaces, newlines or special characters."
+    static func invalidName(_ subject: String) -> String {
+        "ERR \(subject) cannot contain spaces, newlines or special characters."
     }
 }

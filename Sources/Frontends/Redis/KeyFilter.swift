@@ -15,9 +15,9 @@ struct KeyFilter {
     /// Returns the name to report for a stored key, or nil if the key is in another database or
     /// does not match the pattern.
     func name(of key: [UInt8]) -> [UInt8]? {
-        let known = database.map { Database.name(of: key, in: $0) } ?? key
-        guard let known else { return nil }
-        if let pattern, !RedisGlob.matches(pattern[...], known[...]) { return nil }
-        return isForScript ? key : known
+        let unprefixed = database.map { Database.name(of: key, in: $0) } ?? key
+        guard let unprefixed else { return nil }
+        if let pattern, !RedisGlob.matches(pattern[...], unprefixed[...]) { return nil }
+        return isForScript ? key : unprefixed
     }
 }

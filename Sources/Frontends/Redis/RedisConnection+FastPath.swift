@@ -18,7 +18,7 @@ extension RedisConnection {
     private static let setNumber = RESPCommandSpec.number(of: "set")
     private static let setexNumber = RESPCommandSpec.number(of: "setex")
 
-    private struct PlainSet {
+    private struct FastSet {
         /// The command's index in `RESPCommandSpec.table`.
         let number: Int
         let value: UnsafeRawBufferPointer
@@ -28,60 +28,61 @@ extension RedisConnection {
     /// Executes a command on the fast path. Returns false, without side effects, if it needs the
     /// general path.
     @inline(__always)
-    func executePlain(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
+    func executeFastPath(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool
+    {
         if parsed.name == Self.get, parsed.command.count == 2 {
             if queue.isEmpty, get(parsed, node: &node, output: &output) { return true }
             return begin(get: parsed, node: &node)
         }
-        guard let write = plainSet(parsed) else { return false }
+        guard let write = parseFastSet(parsed) else { return false }
         if queue.isEmpty, set(write, parsed, node: &node, output: &output) { return true }
         return begin(write, parsed, node: &node)
     }
 
     @inline(__always)
-    private func plainSet(_ parsed: Parsed) -> PlainSet? {
+    private func parseFastSet(_ parsed: ParsedCommand) -> FastSet? {
         let command = parsed.command
         switch (parsed.name, command.count) {
-        case (Self.set, 3): return PlainSet(number: Self.setNumber, value: decoder[command, 2])
+        case (Self.set, 3): return FastSet(number: Self.setNumber, value: decoder[command, 2])
         case (Self.set, 5):
             let option = Self.packed(decoder[command, 3])
             guard option == Self.ex || option == Self.px,
                 let end = expiry(decoder[command, 4], option == Self.ex ? .seconds : .milliseconds)
             else { return nil }
-            return PlainSet(number: Self.setNumber, value: decoder[command, 2], expiry: end)
+            return FastSet(number: Self.setNumber, value: decoder[command, 2], expiry: end)
         case (Self.setex, 4):
             guard let end = expiry(decoder[command, 2], .seconds) else { return nil }
-            return PlainSet(number: Self.setexNumber, value: decoder[command, 3], expiry: end)
+            return FastSet(number: Self.setexNumber, value: decoder[command, 3], expiry: end)
         default: return nil
         }
     }
 
     /// Converts a TTL argument to an expiry time. Returns nil unless the TTL is a positive integer.
-    private func expiry(_ lifetime: UnsafeRawBufferPointer, _ form: ExpiryForm) -> WallTime? {
-        form.time(lifetime, now: lastMoment.wall).flatMap { $0 > lastMoment.wall ? $0 : nil }
+    private func expiry(_ ttl: UnsafeRawBufferPointer, _ format: ExpiryFormat) -> WallTime? {
+        format.time(ttl, now: lastInputTime.wall).flatMap { $0 > lastInputTime.wall ? $0 : nil }
     }
 
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
-    private func get(_ parsed: Parsed, node: inout Node, output: inout IOBuffer) -> Bool {
+    private func get(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool {
         let key = decoder[parsed.command, 1]
         switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
-        case .needsOthers: return false
+        case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
             output.appendError(ErrorReply.wrongType)
         case .value(let record): output.appendBulk(record.value)
         }
-        note(Self.getNumber)
+        recordCall(Self.getNumber)
         return true
     }
 
     /// Starts a GET that needs other replicas. Returns false if it must take the general path.
-    private func begin(get parsed: Parsed, node: inout Node) -> Bool {
+    private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
         let key = decoder[parsed.command, 1]
-        guard queue.hasRoom, !node.redirects(parsed.partition),
+        guard queue.hasCapacity, !node.redirects(parsed.partition),
             node.begin(
                 getting: key, parsed.hash, level: state.readLevel,
-                RequestID(session: id, number: queue.next))
+                RequestID(session: id, number: queue.nextNumber))
         else { return false }
         let size = node.expectedBytes(key, parsed.hash)
         enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
@@ -91,38 +92,38 @@ extension RedisConnection {
     /// Applies a SET and replies if this node is the key's only owner. Returns false otherwise.
     @inline(__always)
     private func set(
-        _ write: PlainSet, _ parsed: Parsed, node: inout Node, output: inout IOBuffer
+        _ write: FastSet, _ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer
     ) -> Bool {
         switch node.writeLocally(
             decoder[parsed.command, 1], parsed.partition, parsed.hash, value: write.value,
             expiry: write.expiry, level: state.writeLevel)
         {
-        case .needsOthers: return false
-        case .overloaded: output.appendError(ErrorReply.noRoom(node))
+        case .needsCoordinator: return false
+        case .overloaded: output.appendError(ErrorReply.outOfMemory(node))
         case .written:
-            note(write.number)
+            recordCall(write.number)
             output.appendOK()
         }
         return true
     }
 
     /// Starts a SET that needs other replicas. Returns false if it must take the general path.
-    private func begin(_ write: PlainSet, _ parsed: Parsed, node: inout Node) -> Bool {
-        guard queue.hasRoom, !node.redirects(parsed.partition),
+    private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: inout Node) -> Bool {
+        guard queue.hasCapacity, !node.redirects(parsed.partition),
             node.begin(
                 setting: decoder[parsed.command, 1], parsed.hash, to: write.value,
                 expiry: write.expiry, level: state.writeLevel,
-                RequestID(session: id, number: queue.next))
+                RequestID(session: id, number: queue.nextNumber))
         else { return false }
         enqueue(parsed.command, write.number, .ok, size: write.value.count, node: &node)
         return true
     }
 
     private func enqueue(
-        _ command: RESPCommand, _ number: Int, _ form: RESPForm, size: Int, node: inout Node
+        _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: inout Node
     ) {
-        note(number)
-        let asked = AskedCommand(number, decoder.arguments(of: command), at: lastMoment.instant)
-        queue.append(form, state.version, size: size, of: asked)
+        recordCall(number)
+        let timed = TimedCommand(number, decoder.arguments(of: command), at: lastInputTime.instant)
+        queue.append(format, state.version, size: size, of: timed)
     }
 }

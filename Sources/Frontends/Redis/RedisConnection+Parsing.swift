@@ -7,7 +7,7 @@ package import GrepvineTransport
 /// Parses commands in batches and prefetches the memory that they will access.
 extension RedisConnection {
     /// Input longer than this many bytes is a pipeline or a large value, and `prepare` skips it.
-    private static let shortInput = 512
+    private static let maxPreparedInput = 512
 
     /// Parses a short input ahead of time and adds its key to `prefetches`, so that the caller can
     /// prefetch for many connections at once. `receive` must be called before the input changes.
@@ -18,12 +18,13 @@ extension RedisConnection {
         _ input: borrowing IOBuffer, node: borrowing Node, output: borrowing IOBuffer,
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
-        guard input.count <= Self.shortInput, wantsInput, output.count < Self.pauseOutput,
-            asking == nil, !decoder.isPassing
+        guard input.count <= Self.maxPreparedInput, wantsInput,
+            output.count < Self.outputHighWaterMark,
+            pendingCommand == nil, !decoder.isSkipping
         else { return false }
-        prepared = gather(input.readable, node)
+        prepared = parseBatch(input.readable, node)
         // For a batch of several commands, `parseBatch` has already issued the prefetches.
-        if batch.count == 1, node.usesStoreAtOnce(readingAt: state.readLevel),
+        if batch.count == 1, node.accessesStoreImmediately(readingAt: state.readLevel),
             let hash = hashes.first
         {
             prefetches.append(hash)
@@ -33,67 +34,67 @@ extension RedisConnection {
 
     /// Returns the batch parsed by `prepare`. If back-pressure now applies, discards it so that it
     /// is parsed again later.
-    func takePrepared(_ output: borrowing IOBuffer) -> Gathered? {
+    func takePrepared(_ output: borrowing IOBuffer) -> ParsedBatch? {
         guard let ahead = prepared else { return nil }
         prepared = nil
-        if wantsInput, output.count < Self.pauseOutput { return ahead }
+        if wantsInput, output.count < Self.outputHighWaterMark { return ahead }
         batch.removeAll(keepingCapacity: true)
-        decoder.restart()
+        decoder.reset()
         return nil
     }
 
     /// The result of `parseBatch`: the number of bytes parsed and the reason for stopping.
-    struct Gathered {
+    struct ParsedBatch {
         var length = 0
         /// True if the batch is followed by a line of an HTTP request.
         var isHTTP = false
         /// The size limit that the command after the batch exceeded, if any.
-        var refusal: RESPRefusal?
+        var limitViolation: RESPLimitViolation?
         var error: RESPProtocolError?
         /// True if the input holds no further complete command.
-        var isAll = false
+        var isExhausted = false
     }
 
     /// Parses up to `batchSize` commands and prefetches their keys. An inline command forms its own
     /// batch, because parsing modifies its bytes and cannot be repeated.
-    func gather(
+    func parseBatch(
         _ bytes: UnsafeMutableRawBufferPointer, _ node: borrowing Node
-    ) -> Gathered {
+    ) -> ParsedBatch {
         hashes.removeAll(keepingCapacity: true)
-        var gathered = Gathered()
-        gathering: while batch.count < Self.batchSize {
-            let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[gathered.length...])
+        var parsedBatch = ParsedBatch()
+        parsing: while batch.count < Self.batchSize {
+            let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[parsedBatch.length...])
             let isInline = rest.first.map { $0 != UInt8(ascii: "*") } ?? false
-            if isInline, !batch.isEmpty { break gathering }
+            if isInline, !batch.isEmpty { break parsing }
             switch decoder.next(rest, keepingEarlier: !batch.isEmpty) {
             case .needMore:
-                gathered.isAll = true
-                break gathering
-            case .refused(let reason):
-                gathered.refusal = reason
-                break gathering
+                parsedBatch.isExhausted = true
+                break parsing
+            case .tooLarge(let reason):
+                parsedBatch.limitViolation = reason
+                break parsing
             case .invalid(let reason):
-                gathered.error = reason
-                gathered.isAll = true
-                break gathering
+                parsedBatch.error = reason
+                parsedBatch.isExhausted = true
+                break parsing
             case .command(let command):
-                gathered.length += command.length
+                parsedBatch.length += command.length
                 if isInline, isHTTP(command) {
-                    gathered.isHTTP = true
-                    break gathering
+                    parsedBatch.isHTTP = true
+                    break parsing
                 }
-                if command.count > 0 { batch.append(parse(command, gathered.length, node)) }
-                if isInline, !batch.isEmpty { break gathering }
+                if command.count > 0 { batch.append(parse(command, parsedBatch.length, node)) }
+                if isInline, !batch.isEmpty { break parsing }
             }
         }
-        if batch.count > 1, node.usesStoreAtOnce(readingAt: state.readLevel) {
+        if batch.count > 1, node.accessesStoreImmediately(readingAt: state.readLevel) {
             hashes.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
         }
-        return gathered
+        return parsedBatch
     }
 
     /// Hashes of the keys after the first in each command of the batch.
-    func furtherHashes(_ node: borrowing Node) -> [RecordStore.Prefetch] {
+    func additionalKeyHashes(_ node: borrowing Node) -> [RecordStore.Prefetch] {
         var hashes: [RecordStore.Prefetch] = []
         for parsed in batch where parsed.command.count > 2 && parsed.name != Self.set {
             guard let keys = RESPCommandSpec.named(decoder[parsed.command, 0])?.keys, keys.step > 0
@@ -120,10 +121,11 @@ extension RedisConnection {
     }
 
     @inline(__always)
-    private func parse(_ command: RESPCommand, _ end: Int, _ node: borrowing Node) -> Parsed {
+    private func parse(_ command: RESPCommand, _ end: Int, _ node: borrowing Node) -> ParsedCommand
+    {
         let name = Self.packed(decoder[command, 0])
         guard command.count > 1 else {
-            return Parsed(
+            return ParsedCommand(
                 command: command, end: end, name: name, partition: Partition(number: 0),
                 hash: KeyHash(bits: 0))
         }
@@ -132,7 +134,8 @@ extension RedisConnection {
         let hash = node.replica.store.hash(of: key, partition: partition)
         let replaces = name == Self.set || name == Self.setex
         hashes.append(RecordStore.Prefetch(hash, for: replaces ? .write : .value))
-        return Parsed(command: command, end: end, name: name, partition: partition, hash: hash)
+        return ParsedCommand(
+            command: command, end: end, name: name, partition: partition, hash: hash)
     }
 
     /// Packs a name of up to eight letters, in lower case, into one integer. Returns 0 for longer

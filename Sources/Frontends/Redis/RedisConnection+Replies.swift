@@ -10,19 +10,19 @@ extension RedisConnection {
         _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
         var size = 0
-        lastAnswer = node.now
+        lastActivityTime = node.now
         switch response {
         case .hits(let batch):
             return collect(batch, number, node: &node, output: &output)
-        case .entry(let entry?) where entry.contentType.hasPieces:
-            if readsPieces(of: entry, number, node: &node) { return }
-        case .entry, .operated: size = response.valueBytes
+        case .entry(let entry?) where entry.contentType.isChunked:
+            if retryIfChunked(of: entry, number, node: &node) { return }
+        case .entry, .atomic: size = response.valueBytes
         case .failure:
-            asking?.failed(number)
-            collections[number] = nil
+            pendingCommand?.recordFailure(number)
+            keyCollectors[number] = nil
         default: break
         }
-        if !programs.isEmpty, goesOn(response, number, node: &node) { return }
+        if !transactions.isEmpty, continueTransaction(response, number, node: &node) { return }
         guard queue.receive(.response(response), size: size, number) else { return }
         flush(&output, node: &node)
     }
@@ -33,21 +33,21 @@ extension RedisConnection {
         var page = page
         if collect(&page, number, node: &node) { return }
         let size = page.keys.reduce(0) { $0 + $1.bytes.count }
-        let isTooLong = page.count == KeysPage.refusal.count
-        let answer: ReplyQueue.Answer =
-            isTooLong ? .response(.failure(KeyCollection.tooMany)) : .page(page)
-        guard queue.receive(answer, size: size, number) else { return }
+        let isTooLong = page.count == KeysPage.rejected.count
+        let result: ReplyQueue.PartResult =
+            isTooLong ? .response(.failure(KeyCollector.replyTooLarge)) : .page(page)
+        guard queue.receive(result, size: size, number) else { return }
         flush(&output, node: &node)
     }
 
     /// Handles the result of a fast-path GET or SET. If the command is the oldest one, as it
     /// usually is, the reply is written directly.
     package func deliver(
-        _ reply: PlainReplies.Reply, of replies: borrowing PlainReplies, node: inout Node,
+        _ reply: FastPathReplies.Reply, of replies: borrowing FastPathReplies, node: inout Node,
         output: inout IOBuffer
     ) {
-        lastAnswer = node.now
-        guard let (version, command) = queue.end(reply.number) else {
+        lastActivityTime = node.now
+        guard let (version, command) = queue.removeIfOldest(reply.number) else {
             let response = replies.response(reply.kind)
             if queue.receive(.response(response), size: response.valueBytes, reply.number) {
                 flush(&output, node: &node)
@@ -60,8 +60,10 @@ extension RedisConnection {
         case .value(let start, let count):
             output.appendBulk(replies.value(start: start, count: count))
         }
-        if let command { log.answered(command, for: self, now: lastAnswer) }
-        if queue.isReady || asking != nil || standingAlone != nil { flush(&output, node: &node) }
+        if let command { commandStats.recordReply(command, for: self, now: lastActivityTime) }
+        if queue.isReady || pendingCommand != nil || barrierRequest != nil {
+            flush(&output, node: &node)
+        }
     }
 
     package func deliver(
@@ -72,29 +74,29 @@ extension RedisConnection {
     }
 
     /// A subscriber is disconnected when its output buffer reaches this many bytes, as in Redis.
-    private static let mostUnread = 32 << 20
+    private static let maxPubSubOutput = 32 << 20
 
     /// Sends a Pub/Sub or invalidation message, after the replies to all earlier commands.
     package func deliver(_ message: PublishedMessage, output: inout IOBuffer) {
-        guard output.count < Self.mostUnread else {
-            isOver = true
+        guard output.count < Self.maxPubSubOutput else {
+            isClosing = true
             return
         }
         if message.payload == nil, state.version == .three {
-            return respond(&output) {
+            return reply(&output) {
                 $0.appendPushHeader(2, state.version)
                 $0.appendBulk("invalidate")
                 $0.appendNull(state.version)
             }
         }
-        let mark = Subscriptions.shardMark
-        let isOfShard = message.channel.starts(with: mark)
-        respond(&output) {
+        let prefix = Subscriptions.shardPrefix
+        let isShardChannel = message.channel.starts(with: prefix)
+        reply(&output) {
             $0.appendPushHeader(message.pattern == nil ? 3 : 4, state.version)
             $0.appendBulk(
-                isOfShard ? "smessage" : message.pattern == nil ? "message" : "pmessage")
+                isShardChannel ? "smessage" : message.pattern == nil ? "message" : "pmessage")
             if let pattern = message.pattern { $0.appendBulk(pattern) }
-            $0.appendBulk(Array(message.channel.dropFirst(isOfShard ? mark.count : 0)))
+            $0.appendBulk(Array(message.channel.dropFirst(isShardChannel ? prefix.count : 0)))
             if let payload = message.payload {
                 $0.appendBulk(payload)
             } else {
@@ -105,53 +107,55 @@ extension RedisConnection {
 
     /// Sends a line of MONITOR output. The line is dropped if the client's output buffer is full.
     package func deliver(line: [UInt8], output: inout IOBuffer) {
-        guard output.count < Self.pauseOutput else { return }
-        respond(&output) { $0.append(line) }
+        guard output.count < Self.outputHighWaterMark else { return }
+        reply(&output) { $0.append(line) }
     }
 
     /// Writes the replies of completed commands in order, stopping at the first command that is
     /// still waiting.
     func flush(_ output: inout IOBuffer, node: inout Node) {
-        while let count = queue.oldest() {
-            if queue[0].isSilent {
-                var nowhere = IOBuffer()
-                guard reply(count, to: &nowhere, node: &node) else { return }
+        while let count = queue.oldestCompletePartCount() {
+            if queue[0].isSuppressed {
+                var discarded = IOBuffer()
+                guard writeReply(count, to: &discarded, node: &node) else { return }
             } else {
-                guard reply(count, to: &output, node: &node) else { return }
+                guard writeReply(count, to: &output, node: &node) else { return }
             }
             if let command = queue[count - 1].command {
-                log.answered(command, for: self, now: lastAnswer)
+                commandStats.recordReply(command, for: self, now: lastActivityTime)
             }
             queue.remove(count)
         }
-        if queue.isEmpty { standingAlone = nil }
-        let count = queue.begunOnly
-        guard count > 0, asking != nil,
-            take(count, isAll: false, to: &output, node: &node)
+        if queue.isEmpty { barrierRequest = nil }
+        let count = queue.partialPartCount
+        guard count > 0, pendingCommand != nil,
+            consumeParts(count, isComplete: false, to: &output, node: &node)
         else { return }
         queue.remove(count)
     }
 
     /// Writes the reply to the oldest command, which has `count` parts. Returns false if the reply
     /// was aborted.
-    private func reply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
-        if count == 1, tally.parts == 0 {
+    private func writeReply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
+        if count == 1, multiKeyResult.parts == 0 {
             append(queue[0], to: &output)
         } else {
-            guard take(count, isAll: true, to: &output, node: &node) else { return false }
-            tally = Tally()
+            guard consumeParts(count, isComplete: true, to: &output, node: &node) else {
+                return false
+            }
+            multiKeyResult = MultiKeyResult()
         }
         return true
     }
 
-    var encoder: ReplyEncoder { ReplyEncoder(now: lastMoment, database: state.database) }
+    var encoder: ReplyEncoder { ReplyEncoder(now: lastInputTime, database: state.database) }
 
     /// Writes the reply to a single-part command and updates the connection state that depends on
     /// it.
     private func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
-        switch part.form {
+        switch part.format {
         case .grep(let grep): grepBytes -= grep.size
-        case .watched: noteWatched(1)
+        case .watch: recordWatchedVersions(1)
         default: break
         }
         encoder.append(part, to: &output)
@@ -160,56 +164,58 @@ extension RedisConnection {
     /// Processes the oldest `count` parts of a multi-key command. MGET values are written even
     /// before the command is complete. Returns false if a key failed after part of the reply was
     /// written.
-    private func take(
-        _ count: Int, isAll: Bool, to output: inout IOBuffer, node: inout Node
+    private func consumeParts(
+        _ count: Int, isComplete: Bool, to output: inout IOBuffer, node: inout Node
     ) -> Bool {
-        let hasBegun = tally.parts > 0 && tally.failure == nil
-        for place in 0..<count { tally.add(queue[place].answer) }
-        guard case .values = queue[0].form else {
-            if case .watched = queue[0].form { noteWatched(count) }
-            if isAll { finish(&output) }
+        let hasSentHeader = multiKeyResult.parts > 0 && multiKeyResult.failure == nil
+        for position in 0..<count { multiKeyResult.add(queue[position].result) }
+        guard case .values = queue[0].format else {
+            if case .watch = queue[0].format { recordWatchedVersions(count) }
+            if isComplete { writeCombinedReply(&output) }
             return true
         }
-        if let failure = tally.failure {
-            if hasBegun {
-                breakOff(failure, node: &node)
-            } else if isAll {
-                finish(&output)
+        if let failure = multiKeyResult.failure {
+            if hasSentHeader {
+                abortReply(failure, node: &node)
+            } else if isComplete {
+                writeCombinedReply(&output)
             }
-            return !hasBegun
+            return !hasSentHeader
         }
-        if !hasBegun { output.appendArrayHeader(isAll ? count : asking?.parts ?? count) }
-        for place in 0..<count {
-            guard case .response(.entry(let entry)) = queue[place].answer else { continue }
-            encoder.appendText(entry, queue[place].version, to: &output)
+        if !hasSentHeader {
+            output.appendArrayHeader(isComplete ? count : pendingCommand?.requestCount ?? count)
+        }
+        for position in 0..<count {
+            guard case .response(.entry(let entry)) = queue[position].result else { continue }
+            encoder.appendStringValue(entry, queue[position].version, to: &output)
         }
         return true
     }
 
-    private func noteWatched(_ count: Int) {
-        for place in 0..<count {
-            if case .response(.operated(_, let version)) = queue[place].answer {
+    private func recordWatchedVersions(_ count: Int) {
+        for position in 0..<count {
+            if case .response(.atomic(_, let version)) = queue[position].result {
                 state.watched?.versions.append(version)
             }
         }
     }
 
-    private func finish(_ output: inout IOBuffer) {
-        if let error = tally.error { return output.appendError(error) }
-        switch queue[0].form {
-        case .ok, .watched: return output.appendOK()
+    private func writeCombinedReply(_ output: inout IOBuffer) {
+        if let error = multiKeyResult.error { return output.appendError(error) }
+        switch queue[0].format {
+        case .ok, .watch: return output.appendOK()
         default: break
         }
-        output.appendInteger(tally.existed)
+        output.appendInteger(multiKeyResult.existed)
     }
 
     /// Closes the connection after a failure in a partly written reply. RESP has no other way to
     /// signal the error.
-    private func breakOff(_ failure: Failure, node: inout Node) {
+    private func abortReply(_ failure: Failure, node: inout Node) {
         node.context.warn(
             "reply-aborted", ["address": .text(address), "reason": .text(failure.message)])
-        asking = nil
-        isOver = true
+        pendingCommand = nil
+        isClosing = true
         queue.removeAll()
     }
 }

@@ -8,71 +8,77 @@ import GrepvineTransport
 extension RedisConnection {
     /// Reserves a command's reply and sends as many of its requests as back-pressure allows. Even
     /// immediate responses are delivered later, as effects.
-    func ask(
-        _ asking: Asking, _ arguments: RESPArguments, node: inout Node, output: borrowing IOBuffer
+    func submit(
+        _ pendingCommand: PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
     ) {
-        var asking = asking
-        asking.first = queue.next
-        if !begin(&asking, arguments, node: &node, output: output) {
-            self.asking = asking
+        var pendingCommand = pendingCommand
+        pendingCommand.firstRequestNumber = queue.nextNumber
+        if !begin(&pendingCommand, arguments, node: &node, output: output) {
+            self.pendingCommand = pendingCommand
         }
     }
 
     /// Sends the remaining requests of the pending command, if there is one. Returns false if the
     /// connection cannot process further input yet.
-    func proceed(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) -> Bool {
-        guard var asking else { return true }
-        self.asking = nil
-        queue.isSilent = !silence.isNone
-        defer { queue.isSilent = false }
+    func resumePendingCommand(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
+        -> Bool
+    {
+        guard var pendingCommand else { return true }
+        self.pendingCommand = nil
+        queue.isSuppressed = !replySuppression.isNone
+        defer { queue.isSuppressed = false }
         let start = UnsafeRawPointer(input.readable.baseAddress!)
-        let isWhole = asking.places.withUnsafeBufferPointer { places in
-            begin(&asking, RESPArguments(of: start, places), node: &node, output: output)
+        let isFullySent = pendingCommand.argumentRanges.withUnsafeBufferPointer { ranges in
+            begin(&pendingCommand, RESPArguments(of: start, ranges), node: &node, output: output)
         }
-        guard isWhole else {
-            self.asking = asking
+        guard isFullySent else {
+            self.pendingCommand = pendingCommand
             return false
         }
-        input.consume(asking.length)
-        if case .nextCommand = silence { silence = .none }
+        input.consume(pendingCommand.length)
+        if case .nextCommand = replySuppression { replySuppression = .none }
         flush(&output, node: &node)
-        return !isOver
+        return !isClosing
     }
 
     /// Sends requests until all are sent (true) or back-pressure applies (false). A reply may be of
     /// any size, but a client that does not read its output cannot start more requests (W6).
     private func begin(
-        _ asking: inout Asking, _ arguments: RESPArguments, node: inout Node,
+        _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) -> Bool {
-        while asking.begun < asking.parts {
-            if asking.hasFailed {
-                queue.endCommand(asking.form, state.version)
+        while pendingCommand.sentCount < pendingCommand.requestCount {
+            if pendingCommand.hasFailed {
+                queue.abandonCommand(pendingCommand.format, state.version)
                 return true
             }
-            guard queue.hasRoom, output.count < Self.pauseOutput else { return false }
-            guard !asking.standsAlone || asking.begun > 0 || queue.isEmpty else { return false }
-            guard node.hasRoom else {
-                isStarved = true
+            guard queue.hasCapacity, output.count < Self.outputHighWaterMark else { return false }
+            guard !pendingCommand.isBarrier || pendingCommand.sentCount > 0 || queue.isEmpty else {
                 return false
             }
-            let id = RequestID(session: self.id, number: queue.next)
-            if asking.standsAlone { standingAlone = id.number }
-            let index = asking.begun
-            asking.begun += 1
-            switch asking.question {
-            case .walk(let walk): begin(walk, id, node: &node)
-            case .program(let program):
-                programs[id.number] = program
-                queue.append(asking.form, state.version)
-                node.run(program, id)
+            guard node.canAcceptRequests else {
+                isThrottled = true
+                return false
+            }
+            let id = RequestID(session: self.id, number: queue.nextNumber)
+            if pendingCommand.isBarrier { barrierRequest = id.number }
+            let index = pendingCommand.sentCount
+            pendingCommand.sentCount += 1
+            switch pendingCommand.requestKind {
+            case .scan(let keyScan): begin(keyScan, id, node: &node)
+            case .transaction(let transaction):
+                transactions[id.number] = transaction
+                queue.append(pendingCommand.format, state.version)
+                node.run(transaction, id)
             default:
-                if case .operation(_, _, let program?) = asking.question {
-                    programs[id.number] = program
+                if case .atomic(_, _, let transaction?) = pendingCommand.requestKind {
+                    transactions[id.number] = transaction
                 }
-                let (request, size) = request(asking.question, index, arguments, node)
+                let (request, size) = request(pendingCommand.requestKind, index, arguments, node)
                 queue.append(
-                    asking.form, state.version, isLast: asking.begun == asking.parts, size: size)
+                    pendingCommand.format, state.version,
+                    isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)
                 node.handle(.request(request, id, deadline: nil), at: node.now)
             }
         }
@@ -82,168 +88,172 @@ extension RedisConnection {
     /// Builds request `index` of a command. Also returns the number of bytes that it is expected to
     /// hold while in flight.
     private func request(
-        _ question: Asking.Question, _ index: Int, _ arguments: RESPArguments,
+        _ requestKind: PendingCommand.RequestKind, _ index: Int, _ arguments: RESPArguments,
         _ node: borrowing Node
     ) -> (Request, Int) {
-        switch question {
-        case .operation(let operation, let place, _):
-            return step(operation, on: arguments[place], node)
-        case .watch: return step(Operation("exists"), on: arguments[index + 1], node)
+        switch requestKind {
+        case .atomic(let atomicCommand, let position, _):
+            return atomicRequest(atomicCommand, on: arguments[position], node)
+        case .watch: return atomicRequest(AtomicCommand("exists"), on: arguments[index + 1], node)
         case .set(let options):
-            let value = arguments[options.value]
+            let value = arguments[options.valueIndex]
             return (
                 .set(
                     Key(Array(arguments[1])), value: Array(value), .bytes, options.expiration,
                     state.writeLevel), value.count
             )
-        case .pair:
+        case .setPair:
             let value = arguments[index * 2 + 2]
             return (
                 .set(
                     Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
                     state.writeLevel), value.count
             )
-        case .flush, .program, .walk: return (.flush, 0)
-        case .explanation: return (.explain(Key(Array(arguments[1]))), 0)
-        case .value, .deletion, .expiry: break
+        case .flush, .transaction, .scan: return (.flush, 0)
+        case .explain: return (.explain(Key(Array(arguments[1]))), 0)
+        case .get, .delete, .expire: break
         }
         let key = Key(Array(arguments[index + 1]))
         let size = node.expectedBytes(arguments[index + 1])
-        switch question {
-        case .deletion: return (.delete(key, state.writeLevel), size)
-        case .expiry(let expiration): return (.expire(key, expiration, state.writeLevel), size)
+        switch requestKind {
+        case .delete: return (.delete(key, state.writeLevel), size)
+        case .expire(let expiration): return (.expire(key, expiration, state.writeLevel), size)
         default: return (.get(key, state.readLevel), size)
         }
     }
 
-    private func step(
-        _ operation: Operation, on key: UnsafeRawBufferPointer, _ node: borrowing Node
+    private func atomicRequest(
+        _ atomicCommand: AtomicCommand, on key: UnsafeRawBufferPointer, _ node: borrowing Node
     ) -> (Request, Int) {
         // A command queued behind others on the same key is batched with them, so only its own size
         // counts, not the value's.
-        let isNext = node.isFree(key, for: id)
+        let startsImmediately = node.isKeyIdle(key, for: id)
         return (
-            .operate(Key(Array(key)), operation),
-            isNext ? max(operation.size, node.expectedBytes(key)) : operation.size
+            .atomic(Key(Array(key)), atomicCommand),
+            startsImmediately
+                ? max(atomicCommand.size, node.expectedBytes(key)) : atomicCommand.size
         )
     }
 
     /// Starts a key scan or count. SCAN fetches one page; the other commands collect pages as
     /// needed.
-    private func begin(_ walk: KeyWalk, _ request: RequestID, node: inout Node) {
-        queue.append(walk.form, state.version)
-        if case .anyKey = walk.form {
-            collections[request.number] = KeyCollection(
-                walk.filter, needsOne: true, isOfAll: walk.isOfAll)
-        } else if walk.isOfAll {
-            collections[request.number] = KeyCollection(walk.filter)
+    private func begin(_ keyScan: KeyScan, _ request: RequestID, node: inout Node) {
+        queue.append(keyScan.format, state.version)
+        if case .randomKey = keyScan.format {
+            keyCollectors[request.number] = KeyCollector(
+                keyScan.filter, picksRandomKey: true, scansAll: keyScan.scansAll)
+        } else if keyScan.scansAll {
+            keyCollectors[request.number] = KeyCollector(keyScan.filter)
         }
-        if case .keyCount = walk.form, !walk.isOfAll {
-            return node.keyQueries.count(request, &node.context, node.replica)
+        if case .keyCount = keyScan.format, !keyScan.scansAll {
+            return node.keyspaceQueries.count(request, &node.context, node.replica)
         }
-        node.keyQueries.scan(
-            from: walk.cursor, limit: walk.limit, kind: walk.filter.kind, request, &node.context,
+        node.keyspaceQueries.scan(
+            from: keyScan.cursor, limit: keyScan.limit, kind: keyScan.filter.kind, request,
+            &node.context,
             node.replica)
     }
 
     /// Adds a page to the scan of request `number`. Returns true if the request continues;
     /// otherwise `page` holds the final result.
     func collect(_ page: inout KeysPage, _ number: UInt64, node: inout Node) -> Bool {
-        guard var collection = collections[number] else { return false }
-        collection.add(page)
-        guard collection.goesOn(behind: page) else {
-            collections[number] = nil
-            if var program = programs[number] {
-                program.names[collection.filter.pattern ?? []] = collection.keys
-                programs[number] = program
-                node.run(program, RequestID(session: id, number: number))
+        guard var collector = keyCollectors[number] else { return false }
+        collector.add(page)
+        guard collector.needsNextPage(after: page) else {
+            keyCollectors[number] = nil
+            if var transaction = transactions[number] {
+                transaction.keysByPattern[collector.filter.pattern ?? []] = collector.keys
+                transactions[number] = transaction
+                node.run(transaction, RequestID(session: id, number: number))
                 return true
             }
-            page.keys = collection.keys
-            if collection.needsOne, !page.keys.isEmpty {
-                let place = node.keyQueries.anyNumber(&node.context) % UInt64(page.keys.count)
-                page.keys = [page.keys[Int(place)]]
+            page.keys = collector.keys
+            if collector.picksRandomKey, !page.keys.isEmpty {
+                let position =
+                    node.keyspaceQueries.randomNumber(&node.context) % UInt64(page.keys.count)
+                page.keys = [page.keys[Int(position)]]
             }
-            page.count = collection.isFull ? KeysPage.refusal.count : UInt64(page.keys.count)
+            page.count = collector.isFull ? KeysPage.rejected.count : UInt64(page.keys.count)
             return false
         }
-        collections[number] = collection
-        node.keyQueries.scan(
-            from: page.cursor, limit: KeyWalk.keysPerPage, RequestID(session: id, number: number),
+        keyCollectors[number] = collector
+        node.keyspaceQueries.scan(
+            from: page.cursor, limit: KeyScan.keysPerPage, RequestID(session: id, number: number),
             &node.context, node.replica)
         return true
     }
 
     /// Scans for the keys that match `pattern` on behalf of a transaction, which is rerun when the
     /// scan completes.
-    package func find(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
-        let isOfAll = pattern == Array(Workspace.otherDatabases.utf8)
-        collections[number] = KeyCollection(
+    package func scanKeys(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
+        let isAllDatabases = pattern == Array(TransactionContext.otherDatabasesPattern.utf8)
+        keyCollectors[number] = KeyCollector(
             KeyFilter(
-                pattern: pattern, database: isOfAll ? nil : state.database, isForScript: true))
-        node.keyQueries.scan(
-            from: 0, limit: KeyWalk.keysPerPage, RequestID(session: id, number: number),
+                pattern: pattern, database: isAllDatabases ? nil : state.database, isForScript: true
+            ))
+        node.keyspaceQueries.scan(
+            from: 0, limit: KeyScan.keysPerPage, RequestID(session: id, number: number),
             &node.context, node.replica)
     }
 
     /// Resubmits request `number` if its response asks for it, as when a single-key script accesses
     /// other keys and must run as a transaction. Returns false if the response is final.
-    func goesOn(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
-        guard var program = programs[number] else { return false }
+    func continueTransaction(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
+        guard var transaction = transactions[number] else { return false }
         let request = RequestID(session: id, number: number)
         switch response {
-        case .operated(.error(ScriptError.needsTransaction), _): break
+        case .atomic(.error(ScriptError.needsTransaction), _): break
         // FLUSHDB either needs another round of deletions, or has found that no other database has
         // keys and can use FLUSHALL.
-        case .operated(Workspace.isNotDone, _):
-            program.names = [:]
-            programs[number] = program
-        case .operated(Workspace.isOnlyDatabase, _):
-            programs[number] = nil
+        case .atomic(TransactionContext.moreKeysReply, _):
+            transaction.keysByPattern = [:]
+            transactions[number] = transaction
+        case .atomic(TransactionContext.onlyDatabaseReply, _):
+            transactions[number] = nil
             node.handle(.request(.flush, request, deadline: nil), at: node.now)
             return true
         default:
-            programs[number] = nil
+            transactions[number] = nil
             return false
         }
-        node.run(program, request)
+        node.run(transaction, request)
         return true
     }
 
     /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
     /// happens just after a collection was split into chunks. Returns true if it retried.
-    func readsPieces(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
-        guard let (operation, key) = queue.waitingReading(number) else { return false }
+    func retryIfChunked(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
+        guard let (atomicCommand, key) = queue.pendingRead(number) else { return false }
         var value: StoredValue? = StoredValue(entry.value, entry.contentType, expiry: entry.expiry)
-        _ = encoder.result(of: operation, on: &value)
-        guard value?.wanted.isEmpty == false else { return false }
-        node.noteLong(key)
+        _ = encoder.result(of: atomicCommand, on: &value)
+        guard value?.missingChunks.isEmpty == false else { return false }
+        node.recordChunkedKey(key)
         let id = RequestID(session: id, number: number)
-        node.handle(.request(.operate(key, operation), id, deadline: nil), at: node.now)
+        node.handle(.request(.atomic(key, atomicCommand), id, deadline: nil), at: node.now)
         return true
     }
 
     /// Maximum total size of one connection's buffered GREP replies, in bytes.
-    private static let mostGrepBytes = 16 << 20
+    private static let maxGrepBytes = 16 << 20
 
     /// Buffers a batch of grep hits and requests the next one, until the summary arrives. Cancels
     /// the search if the buffer is full.
     func collect(_ batch: GrepBatch, _ number: UInt64, node: inout Node, output: inout IOBuffer) {
-        guard let grep = queue.waitingGrep(number) else { return }
-        let (before, wasCut) = (grep.size, grep.isCut)
-        let hasRoom = grep.add(
-            batch.hits, room: Self.mostGrepBytes - grepBytes, isAlone: grepBytes == before)
+        guard let grep = queue.pendingGrep(number) else { return }
+        let (before, wasTruncated) = (grep.size, grep.isTruncated)
+        let hasCapacity = grep.add(
+            batch.hits, capacity: Self.maxGrepBytes - grepBytes, isOnlyBuffer: grepBytes == before)
         grepBytes += grep.size - before
-        if grep.isCut, !wasCut { node.context.metrics.grep.repliesCut += 1 }
+        if grep.isTruncated, !wasTruncated { node.context.metrics.grep.repliesTruncated += 1 }
         if let summary = batch.summary {
-            grep.end(summary, now: node.now.instant) {
+            grep.finish(summary, now: node.now.instant) {
                 node.greps.cursor(at: $0, of: grep.query, node.context)
             }
             _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
             return flush(&output, node: &node)
         }
         let next: Request =
-            hasRoom ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
+            hasCapacity ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
         node.handle(
             .request(next, RequestID(session: id, number: number), deadline: nil), at: node.now)
     }

@@ -6,92 +6,95 @@ import GrepvineTransport
 /// Encodes the node's responses as RESP replies, in the format that each command requires.
 struct ReplyEncoder {
     /// The time that TTLs are relative to.
-    let now: Moment
+    let now: EventTime
     /// The selected database, whose prefix is removed from key names in replies.
     let database: Int
 
     func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
-        switch part.answer {
+        switch part.result {
         case .bytes(let reply): output.append(reply)
         case .text(let text): output.appendVerbatim(text, part.version)
         case .page(let page):
-            if case .anyKey = part.form, page.keys.isEmpty {
+            if case .randomKey = part.format, page.keys.isEmpty {
                 output.appendNull(part.version)
             } else {
-                append(page, part.form, to: &output)
+                append(page, part.format, to: &output)
             }
         case .response(.failure(let failure)):
             output.appendError(ErrorReply.text(for: failure))
         case .response(.entry(let entry)): append(entry, part, to: &output)
-        case .response(.written(let receipt)): append(receipt, part.form, to: &output)
-        case .response(.operated) where part.form.isWatched:
+        case .response(.written(let receipt)): append(receipt, part.format, to: &output)
+        case .response(.atomic) where part.format.isWatch:
             output.appendOK()
-        case .response(.operated(let count, _)) where part.form.isOfKill:
+        case .response(.atomic(let count, _)) where part.format.isClientKill:
             if count == .integer(0) {
                 output.appendError("ERR No such client")
             } else {
                 output.appendOK()
             }
-        case .response(.operated(.null, _)) where part.form.isTransaction:
+        case .response(.atomic(.null, _)) where part.format.isNullableArray:
             output.appendNullArray(part.version)
-        case .response(.operated(let reply, _)):
+        case .response(.atomic(let reply, _)):
             append(Database.translated(reply, from: database), part.version, to: &output)
         case .response(.explanation(let explanation)):
             append(explanation, part.version, to: &output)
         case .response(.hits):
-            if case .grep(let grep) = part.form {
+            if case .grep(let grep) = part.format {
                 GrepCommands.append(grep, part.version, to: &output)
             }
-        case .response, .end, nil: preconditionFailure("cannot encode a reply for \(part)")
+        case .response, .abandoned, nil: preconditionFailure("cannot encode a reply for \(part)")
         }
     }
 
     private func append(
         _ entry: Entry?, _ part: ReplyQueue.Part, to output: inout IOBuffer
     ) {
-        switch part.form {
-        case .reading(let operation, _):
+        switch part.format {
+        case .readCommand(let command, _):
             append(
-                result(of: operation, on: entry), missing: operation.missing, part.version,
+                result(of: command, on: entry), nullEncoding: command.nullEncoding, part.version,
                 to: &output)
         case .values:
             output.appendArrayHeader(1)
-            appendText(entry, part.version, to: &output)
-        case .existing: output.appendInteger(entry == nil ? 0 : 1)
+            appendStringValue(entry, part.version, to: &output)
+        case .existingCount: output.appendInteger(entry == nil ? 0 : 1)
         case .length where entry?.contentType.isCollection != true:
             output.appendInteger(entry?.value.count ?? 0)
         case .type: output.appendSimpleString(entry?.contentType.redisName ?? "none")
-        case .remaining(let milliseconds): append(remaining: entry, milliseconds, &output)
+        case .ttl(let milliseconds): append(remaining: entry, milliseconds, &output)
         case .expiryTime(let milliseconds): append(time: entry, milliseconds, &output)
         default: append(entry, part.version, to: &output)
         }
     }
 
-    private func result(of operation: Operation, on entry: Entry?) -> OperationReply {
+    private func result(of command: AtomicCommand, on entry: Entry?) -> CommandReply {
         var value = entry.map { StoredValue($0.value, $0.contentType, expiry: $0.expiry) }
-        return result(of: operation, on: &value)
+        return result(of: command, on: &value)
     }
 
-    func result(of operation: Operation, on value: inout StoredValue?) -> OperationReply {
-        operation.apply(
+    func result(of command: AtomicCommand, on value: inout StoredValue?) -> CommandReply {
+        command.apply(
             to: &value,
-            Operation.Context(
+            AtomicCommand.Context(
                 now: now.wall, microseconds: now.instant.nanoseconds / 1000 % 1000,
-                longestValue: .max))
+                maxValueSize: .max))
     }
 
     private func append(
-        _ whole: OperationReply, missing: Operation.Missing, _ version: RESPVersion,
+        _ commandReply: CommandReply, nullEncoding: AtomicCommand.NullEncoding,
+        _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
-        guard version == .two, missing != .texts else { return append(whole, version, to: &output) }
-        if whole == .null { return output.appendNullArray(version) }
-        guard case .array(let replies) = whole, missing != .array else {
-            return append(whole, version, to: &output)
+        guard version == .two, nullEncoding != .bulkString else {
+            return append(commandReply, version, to: &output)
+        }
+        if commandReply == .null { return output.appendNullArray(version) }
+        guard case .array(let replies) = commandReply, nullEncoding != .array else {
+            return append(commandReply, version, to: &output)
         }
         output.appendArrayHeader(replies.count)
         for (index, reply) in replies.enumerated() {
-            if reply == .null, missing == .arrays || index == replies.count - 1 {
+            if reply == .null, nullEncoding == .arrayElements || index == replies.count - 1 {
                 output.appendNullArray(version)
             } else {
                 append(reply, version, to: &output)
@@ -100,9 +103,9 @@ struct ReplyEncoder {
     }
 
     private func append(
-        _ whole: OperationReply, _ version: RESPVersion, to output: inout IOBuffer
+        _ commandReply: CommandReply, _ version: RESPVersion, to output: inout IOBuffer
     ) {
-        switch whole {
+        switch commandReply {
         case .ok: output.appendOK()
         case .status(let text): output.appendSimpleString(text)
         case .null: output.appendNull(version)
@@ -120,19 +123,19 @@ struct ReplyEncoder {
         case .streams(let replies): output.appendMapHeader(replies.count / 2, version)
         }
         let isNested =
-            switch whole {
+            switch commandReply {
             case .pairs: version == .three
             case .streams: version == .two
             default: false
             }
-        for (index, reply) in whole.elements.enumerated() {
+        for (index, reply) in commandReply.elements.enumerated() {
             if isNested, index % 2 == 0 { output.appendArrayHeader(2) }
             append(reply, version, to: &output)
         }
     }
 
-    private func append(_ receipt: WriteReceipt, _ form: RESPForm, to output: inout IOBuffer) {
-        switch form {
+    private func append(_ receipt: WriteReceipt, _ format: ReplyFormat, to output: inout IOBuffer) {
+        switch format {
         case .ok: output.appendOK()
         // A zero version means that the key had no TTL, so PERSIST wrote nothing.
         case .persisted:
@@ -143,9 +146,9 @@ struct ReplyEncoder {
 
     /// Writes one element of an MGET reply. A key that holds a collection yields null instead of an
     /// error.
-    func appendText(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
-        let isText = entry?.contentType.isCollection != true
-        append(isText ? entry : nil, version, to: &output)
+    func appendStringValue(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
+        let isString = entry?.contentType.isCollection != true
+        append(isString ? entry : nil, version, to: &output)
     }
 
     private func append(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
@@ -160,8 +163,8 @@ struct ReplyEncoder {
     ) {
         guard let entry else { return output.appendInteger(-2) }
         guard let expiry = entry.expiry else { return output.appendInteger(-1) }
-        let left = max(0, (expiry - now.wall).wholeMilliseconds)
-        output.appendInteger(milliseconds ? left : (left + 500) / 1000)
+        let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
+        output.appendInteger(milliseconds ? ttl : (ttl + 500) / 1000)
     }
 
     private func append(time entry: Entry?, _ milliseconds: Bool, _ output: inout IOBuffer) {
@@ -170,14 +173,14 @@ struct ReplyEncoder {
         output.appendInteger(milliseconds ? expiry.milliseconds : expiry.milliseconds / 1000)
     }
 
-    private func append(_ page: KeysPage, _ form: RESPForm, to output: inout IOBuffer) {
-        if case .allKeys = form {
+    private func append(_ page: KeysPage, _ format: ReplyFormat, to output: inout IOBuffer) {
+        if case .allKeys = format {
             output.appendArrayHeader(page.keys.count)
             for key in page.keys { output.appendBulk(key.bytes) }
             return
         }
-        if case .anyKey = form { return output.appendBulk(page.keys[0].bytes) }
-        guard case .keys(let filter) = form else {
+        if case .randomKey = format { return output.appendBulk(page.keys[0].bytes) }
+        guard case .scanPage(let filter) = format else {
             return output.appendInteger(Int64(clamping: page.count))
         }
         let names = page.keys.compactMap { filter.name(of: $0.bytes) }
@@ -188,7 +191,7 @@ struct ReplyEncoder {
     }
 
     private func append(
-        _ explanation: Explanation, _ version: RESPVersion, to output: inout IOBuffer
+        _ explanation: KeyPlacement, _ version: RESPVersion, to output: inout IOBuffer
     ) {
         output.appendMapHeader(5, version)
         output.appendBulk("slot")
@@ -205,18 +208,18 @@ struct ReplyEncoder {
     }
 }
 
-extension Operation {
+extension AtomicCommand {
     /// Selects which nulls in a command's reply RESP2 encodes as a null array instead of a null
     /// bulk string.
-    enum Missing { case texts, array, arrays, lastArray }
+    enum NullEncoding { case bulkString, array, arrayElements, lastArrayElement }
 
-    var missing: Missing {
+    var nullEncoding: NullEncoding {
         switch name {
-        case "lpop" where words.count > 1, "rpop" where words.count > 1: .array
-        case "zrank" where words.count > 2, "zrevrank" where words.count > 2: .array
-        case "geopos": .arrays
-        case "xpending" where words.count == 2: .lastArray
-        default: .texts
+        case "lpop" where arguments.count > 1, "rpop" where arguments.count > 1: .array
+        case "zrank" where arguments.count > 2, "zrevrank" where arguments.count > 2: .array
+        case "geopos": .arrayElements
+        case "xpending" where arguments.count == 2: .lastArrayElement
+        default: .bulkString
         }
     }
 }

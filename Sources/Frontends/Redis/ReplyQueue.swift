@@ -10,23 +10,23 @@ import GrepvineTransport
 struct ReplyQueue {
     /// The slot for the result of one request.
     struct Part {
-        let form: RESPForm
+        let format: ReplyFormat
         /// The protocol version when the command was received. A later HELLO does not affect it.
         let version: RESPVersion
         /// True for the last part of a command.
         var isLast: Bool
         /// Size of the result in bytes, or an estimate until the result arrives.
         var size: Int
-        var answer: Answer?
+        var result: PartResult?
         /// Timing information for the command, set on its last part only.
-        var command: AskedCommand?
+        var command: TimedCommand?
         /// True if the reply is discarded (CLIENT REPLY).
-        var isSilent = false
+        var isSuppressed = false
     }
 
     // The result of one part. It is boxed to keep `Part` small, because few parts ever store a
     // result.
-    indirect enum Answer {
+    indirect enum PartResult {
         case response(Response)
         /// The result of a key scan or count.
         case page(KeysPage)
@@ -35,80 +35,82 @@ struct ReplyQueue {
         /// An already encoded reply, from a command that completed immediately.
         case bytes([UInt8])
         /// Terminates a command that failed before all of its requests were sent.
-        case end
+        case abandoned
     }
 
     /// No new request starts once the queue holds this many parts or bytes.
-    private static let most = (parts: 1024, bytes: 8 << 20)
+    private static let limits = (parts: 1024, bytes: 8 << 20)
 
     private var parts: [Part] = []
     private var head = 0
     /// The number of the part at `head`.
-    private var first: UInt64 = 0
+    private var headNumber: UInt64 = 0
     /// Number of leading parts of the oldest command that are known to have a result.
-    private var answered = 0
+    private var readyParts = 0
     /// Number of commands whose last part is in the queue.
-    private var whole = 0
+    private var fullyQueuedCommands = 0
     /// Total size of all parts in bytes.
     private var bytes = 0
     /// If true, the replies of newly appended parts are discarded (CLIENT REPLY).
-    var isSilent = false
+    var isSuppressed = false
 
     var isEmpty: Bool { head == parts.count }
 
     var count: Int { parts.count - head }
 
     /// True if the oldest part has its result.
-    var isReady: Bool { head < parts.count && parts[head].answer != nil }
+    var isReady: Bool { head < parts.count && parts[head].result != nil }
 
     /// True if the queue is below its limits, so that another request may start.
-    var hasRoom: Bool { count < Self.most.parts && bytes < Self.most.bytes }
+    var hasCapacity: Bool { count < Self.limits.parts && bytes < Self.limits.bytes }
 
     /// The number that the next appended part will get.
-    var next: UInt64 { first &+ UInt64(count) }
+    var nextNumber: UInt64 { headNumber &+ UInt64(count) }
 
     mutating func append(
-        _ form: RESPForm, _ version: RESPVersion, isLast: Bool = true, size: Int = 0
+        _ format: ReplyFormat, _ version: RESPVersion, isLast: Bool = true, size: Int = 0
     ) {
-        append(Part(form: form, version: version, isLast: isLast, size: size))
+        append(Part(format: format, version: version, isLast: isLast, size: size))
     }
 
     /// Appends a single-part command that is waiting for its result.
     @inline(__always)
     mutating func append(
-        _ form: RESPForm, _ version: RESPVersion, size: Int, of command: AskedCommand
+        _ format: ReplyFormat, _ version: RESPVersion, size: Int, of command: TimedCommand
     ) {
-        append(Part(form: form, version: version, isLast: true, size: size, command: command))
+        append(Part(format: format, version: version, isLast: true, size: size, command: command))
     }
 
     mutating func append(ready reply: [UInt8]) {
         append(
-            Part(form: .get, version: .two, isLast: true, size: reply.count, answer: .bytes(reply)))
+            Part(
+                format: .get, version: .two, isLast: true, size: reply.count, result: .bytes(reply))
+        )
     }
 
     /// Attaches timing information to the newest part if it is still waiting for its result.
-    mutating func note(_ command: AskedCommand) {
+    mutating func attach(_ command: TimedCommand) {
         let last = parts.count - 1
-        if case .none = parts[last].answer { parts[last].command = command }
+        if case .none = parts[last].result { parts[last].command = command }
     }
 
     /// Terminates the newest command without sending its remaining requests.
-    mutating func endCommand(_ form: RESPForm, _ version: RESPVersion) {
-        append(Part(form: form, version: version, isLast: true, size: 0, answer: .end))
+    mutating func abandonCommand(_ format: ReplyFormat, _ version: RESPVersion) {
+        append(Part(format: format, version: version, isLast: true, size: 0, result: .abandoned))
     }
 
     @inline(__always)
     private mutating func append(_ part: consuming Part) {
         bytes += part.size
-        if part.isLast { whole += 1 }
-        part.isSilent = isSilent
+        if part.isLast { fullyQueuedCommands += 1 }
+        part.isSuppressed = isSuppressed
         parts.append(part)
     }
 
     /// Stores the result of part `number`. Returns false if that part is not waiting for one.
-    mutating func receive(_ answer: Answer, size: Int = 0, _ number: UInt64) -> Bool {
+    mutating func receive(_ result: PartResult, size: Int = 0, _ number: UInt64) -> Bool {
         guard let index = index(of: number) else { return false }
-        parts[index].answer = answer
+        parts[index].result = result
         bytes += size - parts[index].size
         parts[index].size = size
         return true
@@ -117,11 +119,15 @@ struct ReplyQueue {
     /// Removes a single-part command if it is the oldest one, so that the caller can write its
     /// reply directly. Returns nil if the result must go through the queue.
     @inline(__always)
-    mutating func end(_ number: UInt64) -> (version: RESPVersion, command: AskedCommand?)? {
-        guard number == first, !isEmpty, !isReady, !parts[head].isSilent else { return nil }
+    mutating func removeIfOldest(_ number: UInt64) -> (
+        version: RESPVersion, command: TimedCommand?
+    )? {
+        guard number == headNumber, !isEmpty, !isReady, !parts[head].isSuppressed else {
+            return nil
+        }
         let (version, command) = (parts[head].version, parts[head].command)
         bytes -= parts[head].size
-        whole -= 1
+        fullyQueuedCommands -= 1
         advance(by: 1)
         return (version, command)
     }
@@ -129,14 +135,16 @@ struct ReplyQueue {
     /// Returns the index in `parts` of part `number`, or nil if that part is not waiting for a
     /// result.
     private func index(of number: UInt64) -> Int? {
-        let place = number &- first
-        guard place < UInt64(count), parts[head + Int(place)].answer == nil else { return nil }
-        return head + Int(place)
+        let position = number &- headNumber
+        guard position < UInt64(count), parts[head + Int(position)].result == nil else {
+            return nil
+        }
+        return head + Int(position)
     }
 
     /// Returns the reply buffer of part `number` if it is a running GREP.
-    func waitingGrep(_ number: UInt64) -> GrepCollection? {
-        guard let index = index(of: number), case .grep(let grep) = parts[index].form else {
+    func pendingGrep(_ number: UInt64) -> GrepReplyBuffer? {
+        guard let index = index(of: number), case .grep(let grep) = parts[index].format else {
             return nil
         }
         return grep
@@ -144,9 +152,9 @@ struct ReplyQueue {
 
     /// Returns the read-only command and its key if part `number` is waiting for the value to
     /// evaluate it on.
-    func waitingReading(_ number: UInt64) -> (operation: Operation, key: Key)? {
+    func pendingRead(_ number: UInt64) -> (operation: AtomicCommand, key: Key)? {
         guard let index = index(of: number),
-            case .reading(let operation, let key) = parts[index].form
+            case .readCommand(let operation, let key) = parts[index].format
         else { return nil }
         return (operation, key)
     }
@@ -154,42 +162,42 @@ struct ReplyQueue {
     /// True if any GREP in the queue is still running.
     var waitsForGrep: Bool {
         parts[head...].contains { part in
-            if part.answer == nil, case .grep = part.form { true } else { false }
+            if part.result == nil, case .grep = part.format { true } else { false }
         }
     }
 
     /// Returns the number of parts of the oldest command if all have results, otherwise nil. The
     /// caller encodes them and then calls `remove(_:)`.
-    mutating func oldest() -> Int? {
-        while answered < count, parts[head + answered].answer != nil {
-            answered += 1
-            if parts[head + answered - 1].isLast { return answered }
+    mutating func oldestCompletePartCount() -> Int? {
+        while readyParts < count, parts[head + readyParts].result != nil {
+            readyParts += 1
+            if parts[head + readyParts - 1].isLast { return readyParts }
         }
         return nil
     }
 
     /// Number of leading parts with results, if the oldest command's last part is not queued yet;
     /// otherwise 0. This happens when a command has more keys than fit in the queue.
-    var begunOnly: Int { whole == 0 ? answered : 0 }
+    var partialPartCount: Int { fullyQueuedCommands == 0 ? readyParts : 0 }
 
     /// The part at the given offset from the oldest one.
-    subscript(place: Int) -> Part { parts[head + place] }
+    subscript(position: Int) -> Part { parts[head + position] }
 
     /// Removes the oldest `count` parts.
     mutating func remove(_ count: Int) {
         for index in head..<head + count {
             bytes -= parts[index].size
-            if parts[index].isLast { whole -= 1 }
+            if parts[index].isLast { fullyQueuedCommands -= 1 }
             // Release the result now, because the slot is reclaimed only later.
-            parts[index].answer = nil
+            parts[index].result = nil
         }
         advance(by: count)
     }
 
     private mutating func advance(by count: Int) {
         head += count
-        first &+= UInt64(count)
-        answered = 0
+        headNumber &+= UInt64(count)
+        readyParts = 0
         if head == parts.count || head >= 1024 {
             parts.removeFirst(head)
             head = 0
@@ -201,44 +209,44 @@ struct ReplyQueue {
 }
 
 /// Specifies how the results of a command's requests are encoded as its RESP reply.
-enum RESPForm {
+enum ReplyFormat {
     case get
     case ok
     /// The number of keys that existed.
-    case existing
+    case existingCount
     case values
     case length
     case type
-    case remaining(milliseconds: Bool)
+    case ttl(milliseconds: Bool)
     case expiryTime(milliseconds: Bool)
     /// PERSIST: 1 if a TTL was removed, otherwise 0.
     case persisted
     /// The result of evaluating a read-only command on the fetched value.
-    indirect case reading(Operation, of: Key)
+    indirect case readCommand(AtomicCommand, of: Key)
     /// A `CommandReply`, encoded as it is.
-    case operation
+    case commandReply
     /// Like `commandReply`, but null is encoded as a null array, as for EXEC and BLPOP.
-    case transaction
+    case nullableArray
     /// WATCH: replies OK and records the key's version.
-    case watched
+    case watch
     case keyCount
     /// The text of CLIENT LIST or CLIENT INFO.
-    case clients
+    case clientList
     /// `CLIENT KILL ip:port`: OK, or an error if no client matched.
-    case killed
-    indirect case keys(KeyFilter)
+    case clientKill
+    indirect case scanPage(KeyFilter)
     /// KEYS: an array of all matching key names.
     case allKeys
     /// RANDOMKEY: one key name, or null.
-    case anyKey
-    indirect case grep(GrepCollection)
+    case randomKey
+    indirect case grep(GrepReplyBuffer)
     case explanation
 }
 
-extension RESPForm {
-    var isWatched: Bool { if case .watched = self { true } else { false } }
+extension ReplyFormat {
+    var isWatch: Bool { if case .watch = self { true } else { false } }
 
-    var isOfKill: Bool { if case .killed = self { true } else { false } }
+    var isClientKill: Bool { if case .clientKill = self { true } else { false } }
 
-    var isTransaction: Bool { if case .transaction = self { true } else { false } }
+    var isNullableArray: Bool { if case .nullableArray = self { true } else { false } }
 }

@@ -22,7 +22,7 @@ package struct DocumentSelector: Sendable {
     ) -> Bool {
         // Skip internal records. The record of a chunked hash or set contains only the names of its
         // chunks.
-        if type == .commit || type == .pieceByName || type.isLongTable { return false }
+        if type == .commit || type == .chunkByName || type.isChunkedTable { return false }
         if let contentType, contentType != type { return false }
         if let notBefore, written < notBefore { return false }
         if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }

@@ -8,46 +8,46 @@ package struct GlobPattern: Sendable {
     private enum Token: Hashable, Sendable {
         case scalar(UInt32)
         /// `?`: any scalar except a slash.
-        case one
+        case anyScalar
         /// `*`: any number of scalars except slashes.
-        case name
+        case star
         /// `**/`: the empty string, or any text that ends with a slash.
-        case folders
+        case directories
         /// A trailing `**`: any text.
-        case all
+        case anySuffix
         case set(ScalarSet)
     }
 
     /// Whether the glob starts with `!`, so that matching keys are excluded.
-    package let isExcluding: Bool
+    package let isNegated: Bool
     /// Whether the glob ends with a slash, so that it matches only directories.
-    private let onlyFolders: Bool
+    private let onlyDirectories: Bool
     /// One token list for each brace expansion of the glob.
     private let branches: [[Token]]
 
-    private static let mostBranches = 64
+    private static let maxBranches = 64
     private static let slash = UInt32(47)
 
     package init(_ text: String) throws(PatternError) {
         var scalars = Array(text.unicodeScalars)[...]
-        isExcluding = scalars.first == "!"
-        if isExcluding { scalars.removeFirst() }
-        onlyFolders = scalars.last == "/"
-        if onlyFolders { scalars.removeLast() }
+        isNegated = scalars.first == "!"
+        if isNegated { scalars.removeFirst() }
+        onlyDirectories = scalars.last == "/"
+        if onlyDirectories { scalars.removeLast() }
         let isAnchored = scalars.contains("/")
         if scalars.first == "/" { scalars.removeFirst() }
         var branches: [[Token]] = []
         for branch in try Self.alternatives(of: Array(scalars)) {
             let tokens = try Self.tokens(of: branch)
-            branches.append(isAnchored ? tokens : [.folders] + tokens)
+            branches.append(isAnchored ? tokens : [.directories] + tokens)
         }
         self.branches = branches
     }
 
     /// Returns whether the glob matches `path`, given as Unicode scalars. A directory's path has no
     /// trailing slash.
-    func matches(_ path: ArraySlice<UInt32>, isFolder: Bool) -> Bool {
-        guard isFolder || !onlyFolders else { return false }
+    func matches(_ path: ArraySlice<UInt32>, isDirectory: Bool) -> Bool {
+        guard isDirectory || !onlyDirectories else { return false }
         return branches.contains { Self.matches(path, $0) }
     }
 
@@ -70,11 +70,11 @@ package struct GlobPattern: Sendable {
     ) {
         switch token {
         case .scalar(let wanted): if scalar == wanted { enter(index + 1, tokens, &next) }
-        case .one: if scalar != slash { enter(index + 1, tokens, &next) }
+        case .anyScalar: if scalar != slash { enter(index + 1, tokens, &next) }
         case .set(let set): if set.contains(scalar) { enter(index + 1, tokens, &next) }
-        case .name: if scalar != slash { enter(index, tokens, &next) }
-        case .all: enter(index, tokens, &next)
-        case .folders:
+        case .star: if scalar != slash { enter(index, tokens, &next) }
+        case .anySuffix: enter(index, tokens, &next)
+        case .directories:
             next[index] = true
             if scalar == slash { enter(index + 1, tokens, &next) }
         }
@@ -86,7 +86,7 @@ package struct GlobPattern: Sendable {
         states[index] = true
         guard index < tokens.count else { return }
         switch tokens[index] {
-        case .name, .folders, .all: enter(index + 1, tokens, &states)
+        case .star, .directories, .anySuffix: enter(index + 1, tokens, &states)
         default: break
         }
     }
@@ -97,11 +97,11 @@ extension GlobPattern {
     private static func alternatives(
         of text: [Unicode.Scalar]
     ) throws(PatternError) -> [[Unicode.Scalar]] {
-        var waiting = [text]
-        var whole: [[Unicode.Scalar]] = []
-        while let next = waiting.popLast() {
+        var pending = [text]
+        var expanded: [[Unicode.Scalar]] = []
+        while let next = pending.popLast() {
             guard let (open, commas, close) = try brace(in: next) else {
-                whole.append(next)
+                expanded.append(next)
                 continue
             }
             var start = open + 1
@@ -110,12 +110,12 @@ extension GlobPattern {
                 choices.append(Array(next[..<open] + next[start..<end] + next[(close + 1)...]))
                 start = end + 1
             }
-            waiting += choices
-            guard waiting.count + whole.count <= mostBranches else {
-                throw PatternError("glob has more than \(mostBranches) alternatives", at: open)
+            pending += choices
+            guard pending.count + expanded.count <= maxBranches else {
+                throw PatternError("glob has more than \(maxBranches) alternatives", at: open)
             }
         }
-        return whole
+        return expanded
     }
 
     /// Finds the first pair of braces and the commas directly inside it.
@@ -151,7 +151,7 @@ extension GlobPattern {
         while index < text.count {
             switch text[index] {
             case "*": tokens.append(stars(text, &index))
-            case "?": tokens.append(.one)
+            case "?": tokens.append(.anyScalar)
             case "[": tokens.append(.set(try set(text, &index)))
             case "\\":
                 index += 1
@@ -171,12 +171,12 @@ extension GlobPattern {
     private static func stars(_ text: [Unicode.Scalar], _ index: inout Int) -> Token {
         let start = index
         while index + 1 < text.count, text[index + 1] == "*" { index += 1 }
-        let isWholePart = start == 0 || text[start - 1] == "/"
-        guard index - start == 1, isWholePart else { return .name }
-        if index + 1 == text.count { return .all }
-        guard text[index + 1] == "/" else { return .name }
+        let startsComponent = start == 0 || text[start - 1] == "/"
+        guard index - start == 1, startsComponent else { return .star }
+        if index + 1 == text.count { return .anySuffix }
+        guard text[index + 1] == "/" else { return .star }
         index += 1
-        return .folders
+        return .directories
     }
 
     private static func set(
@@ -192,7 +192,8 @@ extension GlobPattern {
             let low = text[index].value
             if index + 2 < text.count, text[index + 1] == "-", text[index + 2] != "]" {
                 guard low <= text[index + 2].value else {
-                    throw PatternError("glob has an invalid range: the start is greater than the end", at: index)
+                    throw PatternError(
+                        "glob has an invalid range: the start is greater than the end", at: index)
                 }
                 ranges += ScalarSet.withoutSurrogates(low...text[index + 2].value)
                 index += 3

@@ -6,7 +6,7 @@ package struct JSONFilter: Hashable, Sendable {
     private let paths: [JSONPath]
 
     /// The maximum number of predicates. Each one takes a pass over the document.
-    package static let mostPaths = 16
+    package static let maxPaths = 16
 
     package init(_ text: String) throws(PatternError) {
         var parser = JSONPathParser(text)
@@ -29,9 +29,10 @@ package struct JSONFilter: Hashable, Sendable {
         _ = try JSONFilter(first)
         let text = "\(first) && \(second)"
         _ = try JSONFilter(text)
-        guard text.utf8.count <= DocumentFilter.longestText else {
+        guard text.utf8.count <= DocumentFilter.maxTextLength else {
             throw PatternError(
-                "JSON paths exceed the limit of \(DocumentFilter.longestText) bytes in total", at: 0)
+                "JSON paths exceed the limit of \(DocumentFilter.maxTextLength) bytes in total",
+                at: 0)
         }
         return text
     }

@@ -49,7 +49,7 @@ package struct JSONPath: Hashable, Sendable {
     }
 
     /// The maximum number of steps in a path. The active steps must fit in a 64-bit set.
-    static let mostSteps = 60
+    static let maxSteps = 60
 
     init(steps: [Step], condition: Condition?) {
         self.steps = steps

@@ -16,9 +16,11 @@ struct JSONPathParser {
     mutating func parseAll() throws(PatternError) -> [JSONPath] {
         var paths = [try path()]
         while next < scalars.count {
-            guard skip("&"), skip("&") else { throw failure("expected && or the end of the filter") }
-            guard paths.count < JSONFilter.mostPaths else {
-                throw failure("too many JSON paths, the limit is \(JSONFilter.mostPaths)")
+            guard skip("&"), skip("&") else {
+                throw failure("expected && or the end of the filter")
+            }
+            guard paths.count < JSONFilter.maxPaths else {
+                throw failure("too many JSON paths, the limit is \(JSONFilter.maxPaths)")
             }
             paths.append(try path())
         }
@@ -31,8 +33,8 @@ struct JSONPathParser {
         var steps: [JSONPath.Step] = []
         while let step = try step() {
             steps.append(step)
-            guard steps.count <= JSONPath.mostSteps else {
-                throw failure("JSON path has too many steps, the limit is \(JSONPath.mostSteps)")
+            guard steps.count <= JSONPath.maxSteps else {
+                throw failure("JSON path has too many steps, the limit is \(JSONPath.maxSteps)")
             }
         }
         skipSpaces()

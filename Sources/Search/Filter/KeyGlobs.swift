@@ -10,7 +10,7 @@ package struct KeyGlobs: Sendable {
         // An empty glob excludes nothing, as in ripgrep.
         for text in texts where !text.isEmpty { globs.append(try GlobPattern(text)) }
         self.globs = globs
-        needsMatch = globs.contains { !$0.isExcluding }
+        needsMatch = globs.contains { !$0.isNegated }
     }
 
     package var isEmpty: Bool { globs.isEmpty }
@@ -22,25 +22,25 @@ package struct KeyGlobs: Sendable {
         while path.starts(with: [46, 47]) { path = path.dropFirst(2) }
         if path.first == 47 { path = path.dropFirst() }
         for end in path.indices where path[end] == 47 {
-            if excludesFolder(path[path.startIndex..<end]) { return false }
+            if excludesDirectory(path[path.startIndex..<end]) { return false }
         }
-        guard let decisive = globs.last(where: { $0.matches(path, isFolder: false) }) else {
+        guard let decisive = globs.last(where: { $0.matches(path, isDirectory: false) }) else {
             return !needsMatch
         }
-        return !decisive.isExcluding
+        return !decisive.isNegated
     }
 
     /// Returns whether the globs exclude everything below a directory, so that the caller can skip
     /// it.
-    package func excludes(folder: some Sequence<UInt8>) -> Bool {
-        var path = Self.scalars(of: folder)[...]
+    package func excludes(directory: some Sequence<UInt8>) -> Bool {
+        var path = Self.scalars(of: directory)[...]
         while path.starts(with: [46, 47]) { path = path.dropFirst(2) }
         if path.first == 47 { path = path.dropFirst() }
-        return excludesFolder(path)
+        return excludesDirectory(path)
     }
 
-    private func excludesFolder(_ path: ArraySlice<UInt32>) -> Bool {
-        globs.last { $0.matches(path, isFolder: true) }?.isExcluding ?? false
+    private func excludesDirectory(_ path: ArraySlice<UInt32>) -> Bool {
+        globs.last { $0.matches(path, isDirectory: true) }?.isNegated ?? false
     }
 
     private static func scalars(of key: some Sequence<UInt8>) -> [UInt32] {

@@ -2,27 +2,27 @@
 /// bit per block, whichever is shorter. Most lists have few entries, for which deltas are the most
 /// compact encoding.
 struct PostingList {
-    enum Form: UInt8 {
-        case differences = 0
+    enum Encoding: UInt8 {
+        case deltas = 0
         case bitmap = 1
     }
 
-    let form: Form
+    let encoding: Encoding
     /// The list's byte range in the postings section.
     let range: Range<Int>
 
     /// Estimates the number of blocks in the list: an upper bound for deltas, half of `blockCount`
     /// for a bitmap.
-    func estimate(units: Int) -> Int { form == .bitmap ? units / 2 : range.count }
+    func estimate(blockCount: Int) -> Int { encoding == .bitmap ? blockCount / 2 : range.count }
 
     /// Appends the shorter encoding of `numbers`, which must ascend and be below `blockCount`, and
     /// returns the encoding used.
     static func encode(
-        _ numbers: UnsafeBufferPointer<UInt32>, units: Int, into bytes: inout [UInt8]
-    ) -> Form {
-        let limit = (units + 7) / 8
+        _ numbers: UnsafeBufferPointer<UInt32>, blockCount: Int, into bytes: inout [UInt8]
+    ) -> Encoding {
+        let limit = (blockCount + 7) / 8
         return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: limit + 5) { buffer in
-            guard unsafe writeDifferences(numbers, to: buffer, limit, &bytes) else {
+            guard unsafe writeDeltas(numbers, to: buffer, limit, &bytes) else {
                 unsafe buffer.initialize(repeating: 0)
                 for index in 0..<numbers.count {
                     let number = unsafe numbers[index]
@@ -31,13 +31,13 @@ struct PostingList {
                 unsafe bytes.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[..<limit]))
                 return .bitmap
             }
-            return .differences
+            return .deltas
         }
     }
 
     /// Appends `numbers` as varint deltas, at least one byte each. Returns false, and appends
     /// nothing, if they need more than `limit` bytes.
-    private static func writeDifferences(
+    private static func writeDeltas(
         _ numbers: UnsafeBufferPointer<UInt32>, to buffer: UnsafeMutableBufferPointer<UInt8>,
         _ limit: Int, _ bytes: inout [UInt8]
     ) -> Bool {
@@ -63,32 +63,32 @@ struct PostingList {
 
     /// Adds the list's blocks to `set`. Returns false if the list is corrupt; blocks decoded before
     /// the error remain in the set.
-    func read(_ postings: ByteSection, into set: inout UnitSet) -> Bool {
+    func read(_ postings: IndexSection, into set: inout BlockSet) -> Bool {
         guard range.lowerBound >= 0, range.upperBound <= postings.count else { return false }
-        switch form {
+        switch encoding {
         case .bitmap: return readBitmap(postings, into: &set)
-        case .differences: return readDifferences(postings, into: &set)
+        case .deltas: return readDeltas(postings, into: &set)
         }
     }
 
-    private func readBitmap(_ postings: ByteSection, into set: inout UnitSet) -> Bool {
-        guard range.count == (set.units + 7) / 8 else { return false }
+    private func readBitmap(_ postings: IndexSection, into set: inout BlockSet) -> Bool {
+        guard range.count == (set.blockCount + 7) / 8 else { return false }
         for index in 0..<range.count {
             set.insert(bits: postings[range.lowerBound + index], at: index)
         }
-        let spare = range.count * 8 - set.units
+        let spare = range.count * 8 - set.blockCount
         return spare == 0 || postings[range.upperBound - 1] >> UInt8(8 - spare) == 0
     }
 
-    private func readDifferences(_ postings: ByteSection, into set: inout UnitSet) -> Bool {
+    private func readDeltas(_ postings: IndexSection, into set: inout BlockSet) -> Bool {
         var index = range.lowerBound
         var number = 0
         var isFirst = true
         while index < range.upperBound {
-            guard let step = postings.varint(at: &index, before: range.upperBound),
-                isFirst || step > 0
+            guard let delta = postings.varint(at: &index, before: range.upperBound),
+                isFirst || delta > 0
             else { return false }
-            number += Int(step)
+            number += Int(delta)
             guard set.insert(number) else { return false }
             isFirst = false
         }

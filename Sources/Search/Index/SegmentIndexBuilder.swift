@@ -10,40 +10,42 @@
     /// ASCII trigrams indexed, which are rare in binary data, and is a candidate for every other
     /// trigram. If the ASCII trigrams also exceed the limit, the block is not indexed and is always
     /// a candidate.
-    private static let leastNoise = 2048
+    private static let minTrigramLimit = 2048
 
     private let segment: UnsafeRawBufferPointer
-    private let unitSize: Int
-    private let workspace: IndexWorkspace
+    private let blockSize: Int
+    private let buffers: IndexBuildBuffers
     private var parts = SegmentIndexParts()
-    private var documents: DocumentOrder
-    private var opaque: [UInt32] = []
-    private var opaqueBeyondASCII: [UInt32] = []
+    private var documents: DocumentTableBuilder
+    private var unindexedBlocks: [UInt32] = []
+    private var asciiOnlyBlocks: [UInt32] = []
     /// The segment offset at which the open block starts. `textBytes` counts the value bytes in
     /// that block.
-    private var unitStart: Int?
+    private var blockStart: Int?
     private var textBytes = 0
 
     /// - Parameters:
     ///   - segment: The used bytes of the segment. They must stay valid until `finish`.
     ///   - buffers: Scratch memory, used exclusively by this builder until `finish`.
     package init(
-        _ segment: UnsafeRawBufferPointer, unitSize: Int,
-        in workspace: IndexWorkspace = IndexWorkspace()
+        _ segment: UnsafeRawBufferPointer, blockSize: Int,
+        in buffers: IndexBuildBuffers = IndexBuildBuffers()
     ) {
-        self.workspace = workspace
-        workspace.clear()
-        precondition(unitSize >= 256 && segment.count < 1 << 31, "invalid block size \(unitSize), or the segment is too large")
+        self.buffers = buffers
+        buffers.clear()
+        precondition(
+            blockSize >= 256 && segment.count < 1 << 31,
+            "invalid block size \(blockSize), or the segment is too large")
         unsafe self.segment = segment
-        self.unitSize = unitSize
-        documents = unsafe DocumentOrder(segment)
+        self.blockSize = blockSize
+        documents = unsafe DocumentTableBuilder(segment)
     }
 
     /// Adds the next live record, given the segment offsets of the record, its key and its value.
     package mutating func add(record: Int, key: Range<Int>, value: Range<Int>) {
         documents.add(record, key: key)
-        pass(record: record)
-        if value.count <= unitSize + unitSize / 2 {
+        skip(record: record)
+        if value.count <= blockSize + blockSize / 2 {
             addText(value)
         } else {
             addSlices(of: value, record)
@@ -51,38 +53,40 @@
     }
 
     /// Adds the next record without indexing it, because it is dead or has no value.
-    package mutating func pass(record: Int) {
-        if let unitStart, record - unitStart < unitSize { return }
-        openUnit(at: record, record)
+    package mutating func skip(record: Int) {
+        if let blockStart, record - blockStart < blockSize { return }
+        openBlock(at: record, record)
     }
 
     package consuming func finish() -> SegmentIndexParts {
-        closeUnit()
+        closeBlock()
         parts.documents = documents.sorted()
-        var writer = DictionaryWriter(units: workspace.groups.units)
+        var writer = DictionaryWriter(blockCount: buffers.sorter.blockCount)
         // Merge the marker trigrams into the sorted sequence of real trigrams.
-        var special = [(Gram.opaque, opaque), (Gram.opaqueBeyondASCII, opaqueBeyondASCII)]
-            .filter { !$0.1.isEmpty }[...]
-        unsafe workspace.groups.forEachGram { gram, units in
-            while let first = special.first, first.0.bits < gram.bits {
+        var markers = [
+            (Trigram.unindexedMarker, unindexedBlocks), (Trigram.asciiOnlyMarker, asciiOnlyBlocks),
+        ]
+        .filter { !$0.1.isEmpty }[...]
+        unsafe buffers.sorter.forEachTrigram { trigram, blocks in
+            while let first = markers.first, first.0.bits < trigram.bits {
                 writer.append(first.0, first.1)
-                special.removeFirst()
+                markers.removeFirst()
             }
-            unsafe writer.append(gram, units)
+            unsafe writer.append(trigram, blocks)
         }
-        for (gram, units) in special { writer.append(gram, units) }
+        for (trigram, blocks) in markers { writer.append(trigram, blocks) }
         (parts.dictionary, parts.postings) = writer.finish()
-        for fact in [
-            unitSize, unsafe segment.count, workspace.groups.units, parts.documents.count / 4,
-            writer.blocks,
-            writer.grams, Int(FoldTable.shared.digest), 0,
-        ] { parts.facts.append(littleEndian: UInt32(fact)) }
+        for field in [
+            blockSize, unsafe segment.count, buffers.sorter.blockCount, parts.documents.count / 4,
+            writer.pageCount,
+            writer.trigramCount, Int(CaseFoldTable.shared.digest), 0,
+        ] { parts.header.append(littleEndian: UInt32(field)) }
         return parts
     }
 
     private mutating func addText(_ range: Range<Int>) {
         guard !range.isEmpty else { return }
-        unsafe workspace.collector.add(UnsafeRawBufferPointer(rebasing: segment[range]))
+        unsafe buffers.collector.add(UnsafeRawBufferPointer(rebasing: segment[range]))
         textBytes += range.count
     }
 
@@ -91,90 +95,90 @@
         while start < value.upperBound {
             // The record's header and key belong to the block of the first slice.
             if start > value.lowerBound || textBytes > 0 {
-                openUnit(at: start > value.lowerBound ? start : record, record)
+                openBlock(at: start > value.lowerBound ? start : record, record)
             }
-            let wanted = start + unitSize
+            let wanted = start + blockSize
             var end = value.upperBound
-            if end - wanted > unitSize / 2 {
+            if end - wanted > blockSize / 2 {
                 end = unsafe min(segment.lineFeed(from: wanted, to: end) + 1, end)
             }
             addText(start..<end)
             start = end
         }
-        unitStart = nil
-        closeUnit()
+        blockStart = nil
+        closeBlock()
     }
 
-    private mutating func openUnit(at place: Int, _ record: Int) {
-        closeUnit()
-        parts.units.append(littleEndian: UInt32(place))
-        parts.units.append(littleEndian: UInt32(record))
-        unitStart = place
+    private mutating func openBlock(at offset: Int, _ record: Int) {
+        closeBlock()
+        parts.blocks.append(littleEndian: UInt32(offset))
+        parts.blocks.append(littleEndian: UInt32(record))
+        blockStart = offset
     }
 
-    private mutating func closeUnit() {
-        guard workspace.groups.units < parts.units.count / 8 else { return }
-        let number = UInt32(workspace.groups.units)
-        let limit = max(Self.leastNoise, textBytes / 8 * 7)
-        if workspace.collector.isOpaque || workspace.collector.asciiCount > limit {
-            opaque.append(number)
-            workspace.groups.addOpaqueUnit()
+    private mutating func closeBlock() {
+        guard buffers.sorter.blockCount < parts.blocks.count / 8 else { return }
+        let number = UInt32(buffers.sorter.blockCount)
+        let limit = max(Self.minTrigramLimit, textBytes / 8 * 7)
+        if buffers.collector.isSaturated || buffers.collector.asciiCount > limit {
+            unindexedBlocks.append(number)
+            buffers.sorter.addUnindexedBlock()
         } else {
-            let isNoise = workspace.collector.count > limit
-            if isNoise { opaqueBeyondASCII.append(number) }
-            workspace.groups.addUnit(workspace.collector, isASCIIOnly: isNoise)
+            let isHighEntropy = buffers.collector.count > limit
+            if isHighEntropy { asciiOnlyBlocks.append(number) }
+            buffers.sorter.addBlock(buffers.collector, isASCIIOnly: isHighEntropy)
         }
-        workspace.collector.removeAll()
+        buffers.collector.removeAll()
         textBytes = 0
-        unitStart = nil
+        blockStart = nil
     }
 }
 
 /// Scratch memory for building an index, about 12 MB, reused from one build to the next.
-package final class IndexWorkspace {
-    fileprivate var collector = GramCollector()
-    fileprivate var groups = GramGroups()
+package final class IndexBuildBuffers {
+    fileprivate var collector = TrigramCollector()
+    fileprivate var sorter = PostingSorter()
 
     package init() {}
 
     fileprivate func clear() {
         collector.removeAll()
-        groups.removeAll()
+        sorter.removeAll()
     }
 }
 
 /// Writes the dictionary and postings sections of an index. Trigrams must be appended in ascending
 /// order.
 private struct DictionaryWriter {
-    private var blockTable: [UInt8] = []
+    private var pageTable: [UInt8] = []
     private var entries: [UInt8] = []
     private var postings: [UInt8] = []
-    private var previous = Gram(bits: 0)
-    private let units: Int
-    private(set) var grams = 0
-    private(set) var blocks = 0
+    private var previous = Trigram(bits: 0)
+    private let blockCount: Int
+    private(set) var trigramCount = 0
+    private(set) var pageCount = 0
 
-    init(units: Int) { self.units = units }
+    init(blockCount: Int) { self.blockCount = blockCount }
 
-    mutating func append(_ gram: Gram, _ numbers: [UInt32]) {
-        unsafe numbers.withUnsafeBufferPointer { unsafe append(gram, $0) }
+    mutating func append(_ trigram: Trigram, _ numbers: [UInt32]) {
+        unsafe numbers.withUnsafeBufferPointer { unsafe append(trigram, $0) }
     }
 
-    mutating func append(_ gram: Gram, _ numbers: UnsafeBufferPointer<UInt32>) {
-        if grams % SegmentIndex.gramsPerBlock == 0 {
-            blockTable.append(littleEndian: gram.bits)
-            blockTable.append(littleEndian: UInt32(entries.count))
-            blockTable.append(littleEndian: UInt32(postings.count))
-            blocks += 1
-            previous = gram
+    mutating func append(_ trigram: Trigram, _ numbers: UnsafeBufferPointer<UInt32>) {
+        if trigramCount % SegmentIndex.trigramsPerPage == 0 {
+            pageTable.append(littleEndian: trigram.bits)
+            pageTable.append(littleEndian: UInt32(entries.count))
+            pageTable.append(littleEndian: UInt32(postings.count))
+            pageCount += 1
+            previous = trigram
         }
         let start = postings.count
-        let form = unsafe PostingList.encode(numbers, units: units, into: &postings)
-        entries.appendVarint(gram.bits - previous.bits)
-        entries.appendVarint(UInt32(postings.count - start) << 1 | UInt32(form.rawValue))
-        previous = gram
-        grams += 1
+        let encoding = unsafe PostingList.encode(numbers, blockCount: blockCount, into: &postings)
+        entries.appendVarint(trigram.bits - previous.bits)
+        entries.appendVarint(UInt32(postings.count - start) << 1 | UInt32(encoding.rawValue))
+        previous = trigram
+        trigramCount += 1
     }
 
-    func finish() -> (dictionary: [UInt8], postings: [UInt8]) { (blockTable + entries, postings) }
+    func finish() -> (dictionary: [UInt8], postings: [UInt8]) { (pageTable + entries, postings) }
 }

@@ -3,10 +3,10 @@
 package struct SegmentIndexParts: Hashable, Sendable {
     /// Eight 32-bit fields: block size, bytes covered, the numbers of blocks, documents, dictionary
     /// pages and trigrams, the digest of the case-folding table, and zero.
-    package var facts: [UInt8] = []
+    package var header: [UInt8] = []
     /// For each block, its start offset in the segment and the offset of the record that contains
     /// that byte.
-    package var units: [UInt8] = []
+    package var blocks: [UInt8] = []
     /// The offsets of the records that were live at build time, in key order.
     package var documents: [UInt8] = []
     /// A page table followed by the trigram entries. For each page of trigrams, the table holds the
@@ -18,7 +18,7 @@ package struct SegmentIndexParts: Hashable, Sendable {
     package init() {}
 
     /// All sections, in storage order.
-    package var all: [[UInt8]] { [facts, units, documents, dictionary, postings] }
+    package var all: [[UInt8]] { [header, blocks, documents, dictionary, postings] }
 
     package static let count = 5
 }

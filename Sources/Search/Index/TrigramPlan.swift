@@ -6,78 +6,79 @@ package struct TrigramPlan: Sendable {
     /// One string of a clause and its trigrams, ordered by estimated frequency, rarest first.
     private struct Alternative {
         let text: [UInt8]
-        let grams: [Gram]
+        let trigrams: [Trigram]
     }
 
     private let clauses: [[Alternative]]
 
     /// With at most this many candidate blocks, scanning them is cheaper than reading more posting
     /// lists.
-    private static let few = 2
+    private static let fewCandidates = 2
     /// The maximum number of trigrams looked up for one string.
-    private static let mostGrams = 32
-    private static let mostClauses = 6
+    private static let maxTrigrams = 32
+    private static let maxClauses = 6
     /// If more than this fraction of a segment's blocks are candidates, the entire segment is
     /// scanned.
-    private static let worthwhileShare = 0.6
+    private static let maxCandidateFraction = 0.6
 
     package init(_ query: GrepQuery) throws(PatternError) {
-        guard query.isDecidedByLines else {
+        guard query.requiresMatchingLine else {
             clauses = []
             return
         }
-        let texts = RequiredTexts(try PatternParser.syntax(of: query)).usableClauses
+        let texts = RequiredStrings(try PatternParser.syntax(of: query)).usableClauses
         let all = texts.map { clause in
             clause.map {
-                Alternative(text: $0, grams: Array(Gram.all(of: $0).prefix(Self.mostGrams)))
+                Alternative(text: $0, trigrams: Array(Trigram.all(of: $0).prefix(Self.maxTrigrams)))
             }
         }
-        clauses = Array(all.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.mostClauses))
+        clauses = Array(all.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
     }
 
     /// Returns a clause's sort key. Clauses with few alternatives and many trigrams are evaluated
     /// first.
     private static func cost(_ clause: [Alternative]) -> Int {
-        clause.count * 64 - (clause.map(\.grams.count).min() ?? 0)
+        clause.count * 64 - (clause.map(\.trigrams.count).min() ?? 0)
     }
 
     /// Whether the index cannot narrow the search, typically because no required string contains a
     /// trigram.
-    package var isScan: Bool { clauses.isEmpty }
+    package var isFullScan: Bool { clauses.isEmpty }
 
     /// Returns the blocks of a segment that may contain a match, or nil if the entire segment
     /// should be scanned.
-    package func candidates(in index: SegmentIndex) -> UnitSet? {
-        guard !isScan else { return nil }
-        var found = UnitSet(units: index.units, all: true)
+    package func candidates(in index: SegmentIndex) -> BlockSet? {
+        guard !isFullScan else { return nil }
+        var found = BlockSet(blockCount: index.blockCount, all: true)
         for (number, clause) in clauses.enumerated() {
-            guard let units = Self.units(of: clause, in: index) else { return nil }
-            found.formIntersection(units)
-            if number + 1 < clauses.count, found.count <= Self.few { break }
+            guard let blocks = Self.blocks(of: clause, in: index) else { return nil }
+            found.formIntersection(blocks)
+            if number + 1 < clauses.count, found.count <= Self.fewCandidates { break }
         }
-        guard index.read(.opaque, into: &found) else { return nil }
-        return Double(found.count) > Self.worthwhileShare * Double(index.units) ? nil : found
+        guard index.read(.unindexedMarker, into: &found) else { return nil }
+        return Double(found.count) > Self.maxCandidateFraction * Double(index.blockCount)
+            ? nil : found
     }
 
-    private static func units(
+    private static func blocks(
         of clause: [Alternative], in index: SegmentIndex
-    ) -> UnitSet? {
-        var union = UnitSet(units: index.units)
+    ) -> BlockSet? {
+        var union = BlockSet(blockCount: index.blockCount)
         for alternative in clause {
-            guard let units = units(of: alternative, in: index) else { return nil }
-            union.formUnion(units)
+            guard let blocks = blocks(of: alternative, in: index) else { return nil }
+            union.formUnion(blocks)
         }
         return union
     }
 
-    private static func units(of alternative: Alternative, in index: SegmentIndex) -> UnitSet? {
-        var found: UnitSet?
-        for gram in alternative.grams {
-            var units = UnitSet(units: index.units)
-            guard index.read(gram, into: &units) else { return nil }
-            if let earlier = found { units.formIntersection(earlier) }
-            found = units
-            if units.count <= few { break }
+    private static func blocks(of alternative: Alternative, in index: SegmentIndex) -> BlockSet? {
+        var found: BlockSet?
+        for trigram in alternative.trigrams {
+            var blocks = BlockSet(blockCount: index.blockCount)
+            guard index.read(trigram, into: &blocks) else { return nil }
+            if let earlier = found { blocks.formIntersection(earlier) }
+            found = blocks
+            if blocks.count <= fewCandidates { break }
         }
         return found
     }
@@ -86,15 +87,17 @@ package struct TrigramPlan: Sendable {
 extension TrigramPlan: CustomStringConvertible {
     /// The plan with one clause per line. `\n` in a string represents the start or end of a line.
     package var description: String {
-        guard !isScan else { return "scan: the pattern has no required string of three or more bytes" }
+        guard !isFullScan else {
+            return "scan: the pattern has no required string of three or more bytes"
+        }
         return clauses.map { clause in
-            let texts = clause.prefix(8).map { "\"\(Self.shown($0.text))\"" }
+            let texts = clause.prefix(8).map { "\"\(Self.escaped($0.text))\"" }
             let rest = clause.count > 8 ? " or one of \(clause.count - 8) more" : ""
             return "index: " + texts.joined(separator: " or ") + rest
         }.joined(separator: "\n")
     }
 
-    private static func shown(_ text: [UInt8]) -> String {
+    private static func escaped(_ text: [UInt8]) -> String {
         String(decoding: text, as: UTF8.self).replacing("\n", with: "\\n")
     }
 }

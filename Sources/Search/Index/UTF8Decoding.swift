@@ -14,8 +14,8 @@ enum UTF8Decoding {
             guard byte & 0xc0 == 0x80 else { return nil }
             scalar = scalar << 6 | UInt32(byte & 0x3f)
         }
-        let least: UInt32 = length == 2 ? 0x80 : length == 3 ? 0x800 : 0x1_0000
-        guard scalar >= least, Unicode.Scalar(scalar) != nil else { return nil }
+        let minScalar: UInt32 = length == 2 ? 0x80 : length == 3 ? 0x800 : 0x1_0000
+        guard scalar >= minScalar, Unicode.Scalar(scalar) != nil else { return nil }
         return (scalar, length)
     }
 

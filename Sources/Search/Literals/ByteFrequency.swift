@@ -17,9 +17,9 @@ enum ByteFrequency {
     static func rarity(of byte: UInt8) -> Int { byte < 128 ? Int(ascii[Int(byte)]) : 165 }
 
     /// Returns the estimated fraction of all bytes that equal `byte`.
-    static func share(of byte: UInt8) -> Double {
-        var share = 1.0
-        for _ in 0..<(rarity(of: byte) / 12) { share /= 2 }
-        return share
+    static func frequency(of byte: UInt8) -> Double {
+        var frequency = 1.0
+        for _ in 0..<(rarity(of: byte) / 12) { frequency /= 2 }
+        return frequency
     }
 }

@@ -22,15 +22,15 @@ struct ByteSet: Hashable, Sendable {
     /// Returns one byte set for each byte position in the UTF-8 encodings of `set`. Returns nil if
     /// the encodings differ in length or the set is too large.
     static func covering(_ set: ScalarSet) -> [ByteSet]? {
-        guard set.count <= mostScalars else { return nil }
+        guard set.count <= maxScalars else { return nil }
         let scalars = set.ranges.flatMap { Array($0) }.compactMap(Unicode.Scalar.init)
         let encodings = scalars.map { Array(String($0).utf8) }
         guard let length = encodings.first?.count, encodings.allSatisfy({ $0.count == length })
         else { return nil }
-        return (0..<length).compactMap { place in ByteSet(covering: encodings.map { $0[place] }) }
+        return (0..<length).compactMap { offset in ByteSet(covering: encodings.map { $0[offset] }) }
     }
 
-    private static let mostScalars = 256
+    private static let maxScalars = 256
 
     /// Returns a set that covers both sets.
     func union(_ other: ByteSet) -> ByteSet {
@@ -50,7 +50,7 @@ struct ByteSet: Hashable, Sendable {
     }
 
     /// The estimated fraction of all bytes that belong to this set.
-    var share: Double {
-        (0...UInt8.max).reduce(0) { $0 + (contains($1) ? ByteFrequency.share(of: $1) : 0) }
+    var frequency: Double {
+        (0...UInt8.max).reduce(0) { $0 + (contains($1) ? ByteFrequency.frequency(of: $1) : 0) }
     }
 }

@@ -12,7 +12,7 @@ struct Literal: Hashable, Sendable {
     }
 
     /// The literal as one byte set per position.
-    var window: [ByteSet] {
+    var byteSets: [ByteSet] {
         zip(bytes, masks).map { byte, mask in
             mask == 0 ? ByteSet(byte) : ByteSet(byte).union(ByteSet(byte & ~mask))
         }
@@ -36,17 +36,17 @@ struct RequiredLiterals {
     /// The best list found so far of which every match contains at least one literal.
     private(set) var best: [Literal]?
 
-    private static let longestList = LiteralScanner.mostLiterals
-    private static let longestLiteral = 256
+    private static let maxLiterals = LiteralScanner.maxLiterals
+    private static let maxLiteralLength = 256
 
-    init(_ syntax: Syntax) {
+    init(_ syntax: RegexAST) {
         switch syntax {
         case .empty, .look: exact = [.empty]
         case .scalars(let set): exact = Self.literals(of: set)
-        case .concatenation(let items): join(items.map(RequiredLiterals.init))
-        case .alternation(let branches): unite(branches.map(RequiredLiterals.init))
-        case .repetition(let item, let least, let most, _):
-            repeatItem(RequiredLiterals(item), least: least, most: most)
+        case .concatenation(let items): concatenate(items.map(RequiredLiterals.init))
+        case .alternation(let branches): alternate(branches.map(RequiredLiterals.init))
+        case .repetition(let item, let minCount, let maxCount, _):
+            repeatItem(RequiredLiterals(item), minCount: minCount, maxCount: maxCount)
         }
     }
 
@@ -68,55 +68,59 @@ struct RequiredLiterals {
         }
     }
 
-    private mutating func join(_ parts: [RequiredLiterals]) {
+    private mutating func concatenate(_ parts: [RequiredLiterals]) {
         var run: [Literal] = [.empty]
-        var isWhole = true
+        var isExact = true
         for part in parts {
             if let exact = part.exact, let longer = Self.product(run, exact) {
                 run = longer
             } else {
                 best = Self.better(Self.better(best, run), part.required)
-                isWhole = false
+                isExact = false
                 // A part that could not be appended starts a new run.
                 run = part.exact ?? [.empty]
             }
         }
         best = Self.better(best, run)
-        if isWhole { exact = run }
+        if isExact { exact = run }
     }
 
-    private mutating func unite(_ parts: [RequiredLiterals]) {
-        let wholes = parts.compactMap(\.exact)
-        if wholes.count == parts.count, wholes.reduce(0, { $0 + $1.count }) <= Self.longestList {
-            exact = wholes.flatMap { $0 }
+    private mutating func alternate(_ parts: [RequiredLiterals]) {
+        let exactParts = parts.compactMap(\.exact)
+        if exactParts.count == parts.count,
+            exactParts.reduce(0, { $0 + $1.count }) <= Self.maxLiterals
+        {
+            exact = exactParts.flatMap { $0 }
         }
         let needed = parts.compactMap(\.required)
-        if needed.count == parts.count, needed.reduce(0, { $0 + $1.count }) <= Self.longestList {
+        if needed.count == parts.count, needed.reduce(0, { $0 + $1.count }) <= Self.maxLiterals {
             best = needed.flatMap { $0 }
         }
     }
 
-    private mutating func repeatItem(_ item: RequiredLiterals, least: Int, most: Int?) {
-        if most == 0 { exact = [.empty] }
-        if least == 0, most == 1, let whole = item.exact, whole.count < Self.longestList {
-            exact = whole + [.empty]
+    private mutating func repeatItem(_ item: RequiredLiterals, minCount: Int, maxCount: Int?) {
+        if maxCount == 0 { exact = [.empty] }
+        if minCount == 0, maxCount == 1, let itemExact = item.exact,
+            itemExact.count < Self.maxLiterals
+        {
+            exact = itemExact + [.empty]
         }
-        guard least > 0 else { return }
+        guard minCount > 0 else { return }
         best = item.required
-        guard let whole = item.exact else { return }
+        guard let itemExact = item.exact else { return }
         var run: [Literal] = [.empty]
-        for copy in 1...least {
-            guard let longer = Self.product(run, whole) else { break }
+        for copy in 1...minCount {
+            guard let longer = Self.product(run, itemExact) else { break }
             run = longer
-            if copy == least, most == least { exact = run }
+            if copy == minCount, maxCount == minCount { exact = run }
         }
         best = Self.better(best, run)
     }
 
     private static func product(_ left: [Literal], _ right: [Literal]) -> [Literal]? {
-        guard left.count * right.count <= longestList else { return nil }
+        guard left.count * right.count <= maxLiterals else { return nil }
         let joined = left.flatMap { head in right.map { head + $0 } }
-        return joined.allSatisfy { $0.bytes.count <= longestLiteral } ? joined : nil
+        return joined.allSatisfy { $0.bytes.count <= maxLiteralLength } ? joined : nil
     }
 
     /// Returns the list with fewer and rarer literals. A list that contains the empty literal is
@@ -135,24 +139,24 @@ struct RequiredLiterals {
     }
 }
 
-extension Syntax {
+extension RegexAST {
     /// The literal that the pattern is equivalent to, if it matches exactly one literal and has no
     /// assertions.
-    var wholeLiteral: Literal? {
-        guard !hasLooks, let exact = RequiredLiterals(self).exact, exact.count == 1,
+    var exactLiteral: Literal? {
+        guard !hasAssertions, let exact = RequiredLiterals(self).exact, exact.count == 1,
             !exact[0].bytes.isEmpty
         else { return nil }
         return exact[0]
     }
 
     /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
-    var hasLooks: Bool {
+    var hasAssertions: Bool {
         switch self {
         case .empty, .scalars: false
         case .look: true
         case .concatenation(let items), .alternation(let items):
-            items.contains(where: \.hasLooks)
-        case .repetition(let item, _, _, _): item.hasLooks
+            items.contains(where: \.hasAssertions)
+        case .repetition(let item, _, _, _): item.hasAssertions
         }
     }
 }

@@ -1,7 +1,7 @@
 /// Finds the leftmost occurrence of one to four literals with SIMD. It compares each literal's two
 /// rarest bytes at 16 offsets at a time, and verifies only the offsets where both match.
 struct LiteralScanner: Sendable {
-    static let mostLiterals = 4
+    static let maxLiterals = 4
 
     /// The offsets and values of a literal's two rarest bytes. A probe holds no references, so the
     /// scan loop needs no reference counting.
@@ -42,21 +42,21 @@ struct LiteralScanner: Sendable {
         /// readable bytes there.
         @inline(__always)
         func hasHead(_ bytes: UnsafeRawBufferPointer, at index: Int) -> Bool {
-            let difference = unsafe ((bytes.block(at: index) | headMasks) ^ head) & headLanes
+            let difference = unsafe ((bytes.vector(at: index) | headMasks) ^ head) & headLanes
             let words = unsafe unsafeBitCast(difference, to: SIMD2<UInt64>.self)
             return words.x | words.y == 0
         }
 
         /// Whether either probe byte is case-insensitive and must be masked.
-        var folds: Bool { firstMask | secondMask != 0 }
+        var ignoresCase: Bool { firstMask | secondMask != 0 }
 
         @inline(__always)
         func candidates(
-            _ bytes: UnsafeRawBufferPointer, at index: Int, folds: Bool = true
+            _ bytes: UnsafeRawBufferPointer, at index: Int, ignoresCase: Bool = true
         ) -> SIMDMask<SIMD16<Int8>> {
-            var left = unsafe bytes.block(at: index &+ first)
-            var right = unsafe bytes.block(at: index &+ second)
-            if folds {
+            var left = unsafe bytes.vector(at: index &+ first)
+            var right = unsafe bytes.vector(at: index &+ second)
+            if ignoresCase {
                 left |= SIMD16(repeating: firstMask)
                 right |= SIMD16(repeating: secondMask)
             }
@@ -67,17 +67,19 @@ struct LiteralScanner: Sendable {
 
     private let literals: [Literal]
     private let probes: [Probe]
-    private let shortest: Int
+    private let minLength: Int
     /// The length in bytes of the longest literal.
-    let reach: Int
+    let maxLength: Int
 
     /// Creates a scanner for one to four non-empty literals.
     init(_ literals: [Literal]) {
-        precondition((1...Self.mostLiterals).contains(literals.count), "unsupported number of literals: \(literals.count)")
+        precondition(
+            (1...Self.maxLiterals).contains(literals.count),
+            "unsupported number of literals: \(literals.count)")
         self.literals = literals
         probes = literals.map(Probe.init)
-        shortest = literals.map(\.bytes.count).min() ?? 1
-        reach = literals.map(\.bytes.count).max() ?? 1
+        minLength = literals.map(\.bytes.count).min() ?? 1
+        maxLength = literals.map(\.bytes.count).max() ?? 1
     }
 
     /// Returns the leftmost offset at which a literal lies entirely within `start..<end`.
@@ -94,10 +96,10 @@ struct LiteralScanner: Sendable {
         var index = start
         var count = 0
         while count < limit,
-            let place = unsafe first(probe, in: bytes, from: index, to: bytes.count)
+            let offset = unsafe first(probe, in: bytes, from: index, to: bytes.count)
         {
             count += 1
-            index = unsafe bytes.lineFeed(from: place, to: bytes.count) + 1
+            index = unsafe bytes.lineFeed(from: offset, to: bytes.count) + 1
         }
         return count
     }
@@ -105,22 +107,23 @@ struct LiteralScanner: Sendable {
     private func first(
         _ probe: Probe, in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
     ) -> Int? {
-        probe.folds
-            ? unsafe first(probe, in: bytes, from: start, to: end, folds: true)
-            : unsafe first(probe, in: bytes, from: start, to: end, folds: false)
+        probe.ignoresCase
+            ? unsafe first(probe, in: bytes, from: start, to: end, ignoresCase: true)
+            : unsafe first(probe, in: bytes, from: start, to: end, ignoresCase: false)
     }
 
     @inline(__always)
     private func first(
-        _ probe: Probe, in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, folds: Bool
+        _ probe: Probe, in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
+        ignoresCase: Bool
     ) -> Int? {
         var index = start
-        let lastOfFour = end - 63 - reach
+        let lastOfFour = end - 63 - maxLength
         while index <= lastOfFour {
-            let one = unsafe probe.candidates(bytes, at: index, folds: folds)
-            let two = unsafe probe.candidates(bytes, at: index &+ 16, folds: folds)
-            let three = unsafe probe.candidates(bytes, at: index &+ 32, folds: folds)
-            let four = unsafe probe.candidates(bytes, at: index &+ 48, folds: folds)
+            let one = unsafe probe.candidates(bytes, at: index, ignoresCase: ignoresCase)
+            let two = unsafe probe.candidates(bytes, at: index &+ 16, ignoresCase: ignoresCase)
+            let three = unsafe probe.candidates(bytes, at: index &+ 32, ignoresCase: ignoresCase)
+            let four = unsafe probe.candidates(bytes, at: index &+ 48, ignoresCase: ignoresCase)
             if !((one .| two) .| (three .| four)).isEmpty {
                 if let found = unsafe verified(0, probe, bytes, one, index) { return found }
                 if let found = unsafe verified(0, probe, bytes, two, index + 16) { return found }
@@ -129,12 +132,12 @@ struct LiteralScanner: Sendable {
             }
             index &+= 64
         }
-        while index + 15 + reach <= end {
-            let one = unsafe probe.candidates(bytes, at: index, folds: folds)
+        while index + 15 + maxLength <= end {
+            let one = unsafe probe.candidates(bytes, at: index, ignoresCase: ignoresCase)
             if let found = unsafe verified(0, probe, bytes, one, index) { return found }
             index += 16
         }
-        while index + reach <= end {
+        while index + maxLength <= end {
             if unsafe matchesSlowly(0, bytes, at: index) { return index }
             index += 1
         }
@@ -190,15 +193,15 @@ struct LiteralScanner: Sendable {
             for literal in literals.indices {
                 let probe = probes[literal]
                 let candidates = unsafe probe.candidates(bytes, at: block)
-                if let place = unsafe verified(literal, probe, bytes, candidates, block) {
-                    found = min(found ?? place, place)
+                if let offset = unsafe verified(literal, probe, bytes, candidates, block) {
+                    found = min(found ?? offset, offset)
                 }
             }
             if let found { return found }
             index = block + 16
         }
-        index = max(index, end - 15 - reach)
-        while index + shortest <= end {
+        index = max(index, end - 15 - maxLength)
+        while index + minLength <= end {
             for literal in literals.indices where index + literals[literal].bytes.count <= end {
                 if unsafe matchesSlowly(literal, bytes, at: index) { return index }
             }
@@ -215,7 +218,7 @@ struct LiteralScanner: Sendable {
         let (one, two) = (probes[0], probes[1])
         let (three, four) = (probes[min(2, probes.count - 1)], probes[probes.count - 1])
         var index = start
-        while index + 15 + reach <= end {
+        while index + 15 + maxLength <= end {
             let left = unsafe one.candidates(bytes, at: index) .| two.candidates(bytes, at: index)
             var right = unsafe three.candidates(bytes, at: index)
             if probes.count == 4 { right .|= unsafe four.candidates(bytes, at: index) }

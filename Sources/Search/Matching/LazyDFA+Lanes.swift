@@ -2,33 +2,33 @@
 /// depends on the previous one, so four independent lookups take about as long as one.
 extension LazyDFA {
     /// The minimum text size in bytes that is worth splitting into lanes.
-    static let leastForLanes = 1024
+    static let minBytesForLanes = 1024
     /// The number of bytes split into lanes at a time. Matches are returned in order, so this
     /// bounds the delay for a caller that needs only a few lines.
-    static let mostForLanes = 128 << 10
+    static let maxBytesForLanes = 128 << 10
 
     /// Appends one offset in each matching line of `start..<end`, in order. `start` must be a line
     /// start, and `end` the end of a line or of the text. Returns false if the DFA gave up. The
     /// offsets are incomplete in that case, and also if the search was stopped.
     mutating func appendMatches(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, places: inout [Int],
-        _ pace: inout Pace
+        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, offsets: inout [Int],
+        _ poller: inout CancellationPoller
     ) -> Bool {
-        guard pace.goesOn(after: end - start) else { return true }
+        guard poller.shouldContinue(after: end - start) else { return true }
         var lanes = unsafe Lanes(bytes, from: start, to: end, state: lineStart)
         var found = [[Int]](repeating: [], count: 4)
         let epoch = work.flushes
-        while unsafe runTogether(bytes, &lanes) {
+        while unsafe runInterleaved(bytes, &lanes) {
             for lane in 0..<4 {
                 guard unsafe step(&lanes, lane, bytes, &found) else { return false }
                 // A cache flush invalidates the states of the other lanes.
                 if work.flushes != epoch { break }
             }
             if work.flushes != epoch { break }
-            guard pace.goesOn(after: elementsToCharge()) else { return true }
+            guard poller.shouldContinue(after: takeUnchargedWork()) else { return true }
         }
         for lane in 0..<4 {
-            places += found[lane]
+            offsets += found[lane]
             var state = UInt32(lanes.state[lane])
             if work.flushes != epoch {
                 lanes.index[lane] = unsafe bytes.lineStart(of: lanes.index[lane], from: start)
@@ -36,7 +36,7 @@ extension LazyDFA {
             }
             guard
                 unsafe finish(
-                    bytes, from: lanes.index[lane], state, to: lanes.end[lane], &places, &pace)
+                    bytes, from: lanes.index[lane], state, to: lanes.end[lane], &offsets, &poller)
             else { return false }
         }
         return true
@@ -45,17 +45,17 @@ extension LazyDFA {
     /// Searches the rest of one lane on its own. Returns false if the DFA gave up.
     private mutating func finish(
         _ bytes: UnsafeRawBufferPointer, from start: Int, _ first: UInt32, to end: Int,
-        _ places: inout [Int], _ pace: inout Pace
+        _ offsets: inout [Int], _ poller: inout CancellationPoller
     ) -> Bool {
         var index = start
         var state = first
         while true {
-            switch unsafe firstMatch(in: bytes, from: index, state: state, to: end, &pace) {
+            switch unsafe firstMatch(in: bytes, from: index, state: state, to: end, &poller) {
             case .none: return true
             case .gaveUp: return false
-            case .match(let place):
-                places.append(place)
-                index = unsafe bytes.lineFeed(from: place, to: end) + 1
+            case .match(let matchOffset):
+                offsets.append(matchOffset)
+                index = unsafe bytes.lineFeed(from: matchOffset, to: end) + 1
                 state = lineStart
             }
         }
@@ -74,11 +74,13 @@ extension LazyDFA {
         }
         for _ in 0..<4 {
             let byte = unsafe bytes[index]
-            var next = table[state + Int(builder.graph.classes[Int(byte)])]
+            var next = table[state + Int(determinizer.utf8.classes[Int(byte)])]
             if next == unknown {
                 let flushes = work.flushes
-                guard let made = target(of: UInt32(state), byte) else { return false }
-                next = made
+                guard let computed = computeTransition(of: UInt32(state), byte) else {
+                    return false
+                }
+                next = computed
                 if work.flushes != flushes { return true }
             }
             if next == matched {
@@ -96,14 +98,14 @@ extension LazyDFA {
 
     /// Advances all lanes, four bytes at a time. Returns true if a lane reaches an unknown or match
     /// state within its next four bytes, and false if a lane has too few bytes left.
-    private mutating func runTogether(
+    private mutating func runInterleaved(
         _ bytes: UnsafeRawBufferPointer, _ lanes: inout Lanes
     ) -> Bool {
         let rounds = lanes.rounds
         guard rounds > 0 else { return false }
         let special = Int(matched)
         let (done, states) = unsafe table.withUnsafeBufferPointer { table in
-            unsafe builder.graph.classes.withUnsafeBufferPointer { classes in
+            unsafe determinizer.utf8.classes.withUnsafeBufferPointer { classes in
                 unsafe Self.run(
                     rounds, table, classes, lanes.pointers(bytes), lanes.state, special)
             }

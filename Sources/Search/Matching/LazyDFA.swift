@@ -22,34 +22,34 @@ struct LazyDFA: Sendable {
         var states = 0
         var flushes = 0
         /// The number of NFA states and transitions visited while building DFA states.
-        var elements = 0
+        var nfaSteps = 0
         var bytes = 0
     }
 
     static let cacheLimit = 4 << 20
     static let flushLimit = 10
 
-    private(set) var builder: StateBuilder
+    private(set) var determinizer: Determinizer
     private let stride: Int
     /// The transition table. State IDs are premultiplied offsets into it. Rows 0 (unknown) and 1
     /// (match) loop to themselves, so an unrolled loop needs to check for them only at its end.
     private(set) var table: [UInt32] = []
     private var sets: [[UInt32]] = []
-    private var known: [[UInt32]: UInt32] = [:]
+    private var cache: [[UInt32]: UInt32] = [:]
     private var setBytes = 0
     private(set) var lineStart: UInt32 = 0
     /// The state with no partial match in progress. `accelerator` finds the bytes that leave it, if
     /// they are few.
-    private(set) var idle: UInt32 = 0
-    let leaving: ByteSpans?
+    private(set) var idleState: UInt32 = 0
+    let accelerator: ByteRangeScanner?
     private(set) var work = Work()
     private(set) var hasGivenUp = false
     private var charged = 0
 
-    init(_ automaton: Automaton) throws(PatternError) {
-        builder = try StateBuilder(automaton)
-        stride = builder.graph.classCount
-        leaving = builder.leavingSpans
+    init(_ automaton: GlushkovNFA) throws(PatternError) {
+        determinizer = try Determinizer(automaton)
+        stride = determinizer.utf8.classCount
+        accelerator = determinizer.accelerator
         reset()
     }
 
@@ -59,20 +59,20 @@ struct LazyDFA: Sendable {
     private mutating func reset() {
         table.removeAll(keepingCapacity: true)
         sets = [[], []]
-        known.removeAll(keepingCapacity: true)
+        cache.removeAll(keepingCapacity: true)
         setBytes = 0
         table.append(contentsOf: repeatElement(unknown, count: stride))
         table.append(contentsOf: repeatElement(matched, count: stride))
-        lineStart = state(of: builder.lineStart)
-        idle = state(of: [])
+        lineStart = state(of: determinizer.lineStart)
+        idleState = state(of: [])
     }
 
     private mutating func state(of set: [UInt32]) -> UInt32 {
-        if let offset = known[set] { return offset }
+        if let offset = cache[set] { return offset }
         let offset = UInt32(table.count)
         table.append(contentsOf: repeatElement(unknown, count: stride))
         sets.append(set)
-        known[set] = offset
+        cache[set] = offset
         setBytes += set.count * 8 + 96
         work.states += 1
         return offset
@@ -81,15 +81,16 @@ struct LazyDFA: Sendable {
     /// Finds the first match in `start..<end`. `start` must be a line start, and `end` the end of a
     /// line or of the text. Returns `.none` if the search was stopped.
     mutating func firstMatch(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ pace: inout Pace
+        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
+        _ poller: inout CancellationPoller
     ) -> Outcome {
-        unsafe firstMatch(in: bytes, from: start, state: lineStart, to: end, &pace)
+        unsafe firstMatch(in: bytes, from: start, state: lineStart, to: end, &poller)
     }
 
     /// Finds the first match starting in the middle of a line, from the state reached at `start`.
     mutating func firstMatch(
         in bytes: UnsafeRawBufferPointer, from start: Int, state: UInt32, to end: Int,
-        _ pace: inout Pace
+        _ poller: inout CancellationPoller
     ) -> Outcome {
         guard start < end else { return .none }
         guard !hasGivenUp else { return .gaveUp(start) }
@@ -99,16 +100,18 @@ struct LazyDFA: Sendable {
         while true {
             var next = unsafe run(bytes, &index, end, &current)
             work.bytes += index - progress
-            guard pace.goesOn(after: index - progress + elementsToCharge()) else { return .none }
+            guard poller.shouldContinue(after: index - progress + takeUnchargedWork()) else {
+                return .none
+            }
             progress = index
             let byte: UInt8 = unsafe index < end ? bytes[index] : 10
             if index == end, unsafe bytes[end - 1] == 10 { return .none }
-            if index == end { next = table[Int(current) + Int(builder.graph.classes[10])] }
+            if index == end { next = table[Int(current) + Int(determinizer.utf8.classes[10])] }
             if next == unknown {
-                guard let made = target(of: current, byte) else {
+                guard let computed = computeTransition(of: current, byte) else {
                     return .gaveUp(min(index, end - 1))
                 }
-                next = made
+                next = computed
             }
             if next == matched { return .match(min(index, end - 1)) }
             if index == end { return .none }
@@ -124,13 +127,13 @@ struct LazyDFA: Sendable {
     ) -> UInt32 {
         let special = matched
         return unsafe table.withUnsafeBufferPointer { table in
-            unsafe builder.graph.classes.withUnsafeBufferPointer { classes in
+            unsafe determinizer.utf8.classes.withUnsafeBufferPointer { classes in
                 var at = index
                 var state = Int(current)
                 var next = 0
                 while true {
-                    if state == Int(idle), let leaving {
-                        at = unsafe leaving.first(in: bytes, from: at, to: end)
+                    if state == Int(idleState), let accelerator {
+                        at = unsafe accelerator.first(in: bytes, from: at, to: end)
                     }
                     if at + 4 <= end {
                         let first = unsafe Int(table[state + Int(classes[Int(bytes[at])])])
@@ -159,13 +162,13 @@ struct LazyDFA: Sendable {
 
     /// Computes and caches the transition from `state` on `byte`, flushing the cache if it is full.
     /// Returns nil if the DFA gives up.
-    mutating func target(of state: UInt32, _ byte: UInt8) -> UInt32? {
+    mutating func computeTransition(of state: UInt32, _ byte: UInt8) -> UInt32? {
         guard !hasGivenUp else { return nil }
         let set = sets[Int(state) / stride]
-        let byteClass = Int(builder.graph.classes[Int(byte)])
-        let made = builder.targets(of: set, byteClass)
-        work.elements = builder.work
-        guard let targets = made else {
+        let byteClass = Int(determinizer.utf8.classes[Int(byte)])
+        let computed = determinizer.targets(of: set, byteClass)
+        work.nfaSteps = determinizer.work
+        guard let targets = computed else {
             table[Int(state) + byteClass] = matched
             return matched
         }
@@ -184,9 +187,9 @@ struct LazyDFA: Sendable {
     }
 
     /// Returns the work spent building states since the last call.
-    mutating func elementsToCharge() -> Int {
-        defer { charged = work.elements }
-        return work.elements - charged
+    mutating func takeUnchargedWork() -> Int {
+        defer { charged = work.nfaSteps }
+        return work.nfaSteps - charged
     }
 
     mutating func count(bytes: Int) { work.bytes += bytes }
@@ -195,13 +198,13 @@ struct LazyDFA: Sendable {
     /// would be faster.
     private var isThrashing: Bool {
         (work.states > 2000 && work.states * 64 > work.bytes)
-            || (work.elements > 1 << 22 && work.elements > 8 * work.bytes)
+            || (work.nfaSteps > 1 << 22 && work.nfaSteps > 8 * work.bytes)
     }
 
     private mutating func giveUp() {
         hasGivenUp = true
         table = []
         sets = []
-        known = [:]
+        cache = [:]
     }
 }

@@ -14,20 +14,20 @@ package struct PatternError: Error, Hashable, Sendable, CustomStringConvertible 
 }
 
 /// Size limits for one pattern. Within them, matching takes time linear in the text.
-enum PatternLimit {
+enum PatternLimits {
     /// The maximum length of a pattern, in bytes.
-    static let length = 4096
+    static let maxLength = 4096
     /// The maximum count in a repetition such as `x{n,m}`.
-    static let repetition = 1000
+    static let maxRepetition = 1000
     /// The maximum nesting depth of groups, character classes and repetitions.
-    static let nesting = 200
+    static let maxNesting = 200
     /// The maximum number of characters and classes in a pattern after its repetitions are
     /// expanded.
-    static let positions = 16_384
+    static let maxPositions = 16_384
     /// The maximum number of transitions in the Glushkov NFA.
-    static let edges = 100_000
+    static let maxTransitions = 100_000
     /// The maximum total number of scalar ranges used to build bracketed character classes.
-    static let ranges = 200_000
+    static let maxClassRanges = 200_000
     /// The maximum total number of UTF-8 automaton states built for all character classes.
-    static let nodes = 30_000
+    static let maxUTF8States = 30_000
 }

@@ -3,7 +3,7 @@ extension PatternParser {
     /// `--` and `~~`.
     mutating func characterClass() throws(PatternError) -> ScalarSet {
         let start = next - 1
-        try enter()
+        try increaseDepth()
         skipVerboseSpace()
         let isInverted = skip("^")
         var set = ScalarSet.none
@@ -73,7 +73,7 @@ extension PatternParser {
             if scalar == "]" || isAtOperator { break }
             if scalar == "[" {
                 next += 1
-                if let set = try namedClass() {
+                if let set = try posixClass() {
                     ranges += set.ranges
                 } else {
                     ranges += try characterClass().ranges
@@ -89,8 +89,8 @@ extension PatternParser {
     /// Counts ranges against `PatternLimits.maxClassRanges`, because even a short pattern can build
     /// many large classes.
     private mutating func charge(_ ranges: Int) throws(PatternError) {
-        classWork += flags.ignoresCase ? 2 * ranges : ranges
-        guard classWork <= PatternLimit.ranges else {
+        classRangeCount += flags.ignoresCase ? 2 * ranges : ranges
+        guard classRangeCount <= PatternLimits.maxClassRanges else {
             throw failure("pattern is too large: too many or too large character classes")
         }
     }
@@ -100,7 +100,7 @@ extension PatternParser {
         since start: Int
     ) throws(PatternError) -> [ClosedRange<UInt32>] {
         let first = next
-        guard case .scalar(let low) = try classEnd(since: start) else {
+        guard case .scalar(let low) = try rangeEndpoint(since: start) else {
             next = first + 1
             return try escapedSet()?.ranges ?? []
         }
@@ -112,18 +112,18 @@ extension PatternParser {
             next = hyphen
             return [low...low]
         }
-        guard case .scalar(let high) = try classEnd(since: start), low <= high else {
+        guard case .scalar(let high) = try rangeEndpoint(since: start), low <= high else {
             throw PatternError("invalid character class range", at: first)
         }
         return ScalarSet.withoutSurrogates(low...high)
     }
 
-    private enum ClassEnd {
+    private enum RangeEndpoint {
         case scalar(UInt32)
         case set
     }
 
-    private mutating func classEnd(since start: Int) throws(PatternError) -> ClassEnd {
+    private mutating func rangeEndpoint(since start: Int) throws(PatternError) -> RangeEndpoint {
         guard let scalar = take() else { throw PatternError("unclosed class", at: start) }
         guard scalar == "\\" else { return .scalar(scalar.value) }
         if try escapedSet() != nil { return .set }
@@ -132,7 +132,7 @@ extension PatternParser {
 
     /// Parses `[:alpha:]` or `[:^alpha:]` after its first bracket. Returns nil, consuming nothing,
     /// for any other nested class.
-    private mutating func namedClass() throws(PatternError) -> ScalarSet? {
+    private mutating func posixClass() throws(PatternError) -> ScalarSet? {
         let start = next
         guard skip(":") else { return nil }
         let isInverted = skip("^")

@@ -1,8 +1,10 @@
 extension PatternParser {
     /// Parses an escape sequence after its backslash, outside a character class.
-    mutating func escape() throws(PatternError) -> Syntax? {
+    mutating func escape() throws(PatternError) -> RegexAST? {
         let start = next - 1
-        if let set = try escapedSet() { return .scalars(try lineClass(set, since: start)) }
+        if let set = try escapedSet() {
+            return .scalars(try removingLineTerminators(set, since: start))
+        }
         switch peek {
         case "A": return look(.lineStart)
         case "z":
@@ -15,16 +17,16 @@ extension PatternParser {
         }
     }
 
-    private mutating func look(_ looks: Looks) -> Syntax {
+    private mutating func look(_ looks: LookSet) -> RegexAST {
         next += 1
         return .look(looks)
     }
 
     /// Parses the literal text of `\Q…\E`. Without `\E`, the text extends to the end of the
     /// pattern. A repetition operator after it applies to the entire text.
-    private mutating func quotation() throws(PatternError) -> Syntax? {
+    private mutating func quotation() throws(PatternError) -> RegexAST? {
         next += 1
-        var items: [Syntax] = []
+        var items: [RegexAST] = []
         while let scalar = take() {
             if scalar == "\\", skip("E") { break }
             items.append(try character(scalar))
@@ -63,14 +65,14 @@ extension PatternParser {
         } else if let scalar = take() {
             name.unicodeScalars.append(scalar)
         }
-        let form = (isInverted ? "P" : "p") + (flags.ignoresCase ? "i" : "") + "=" + name
-        if let known = properties[form] { return known }
+        let cacheKey = (isInverted ? "P" : "p") + (flags.ignoresCase ? "i" : "") + "=" + name
+        if let known = propertyCache[cacheKey] { return known }
         guard let set = UnicodeSets.named(name) else {
             throw PatternError("unknown Unicode property \(name)", at: start)
         }
-        let whole = folded(set)
-        properties[form] = isInverted ? whole.inverted : whole
-        return isInverted ? whole.inverted : whole
+        let foldedSet = folded(set)
+        propertyCache[cacheKey] = isInverted ? foldedSet.inverted : foldedSet
+        return isInverted ? foldedSet.inverted : foldedSet
     }
 
     /// Parses an escape that denotes a single scalar.

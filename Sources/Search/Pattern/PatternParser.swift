@@ -11,10 +11,10 @@ struct PatternParser {
     var depth = 0
     var flags: Flags
     /// The number of scalar ranges used to build character classes so far.
-    var classWork = 0
+    var classRangeCount = 0
     /// The sets of the Unicode properties that the pattern has used, with negation and case folding
     /// applied.
-    var properties: [String: ScalarSet] = [:]
+    var propertyCache: [String: ScalarSet] = [:]
 
     /// The matching flags. `(?…)` can change all but `endsLinesWithCRLF`.
     struct Flags {
@@ -33,12 +33,12 @@ struct PatternParser {
     }
 
     /// Parses a query's pattern and applies the query's options to the syntax tree.
-    static func syntax(of query: GrepQuery) throws(PatternError) -> Syntax {
+    static func syntax(of query: GrepQuery) throws(PatternError) -> RegexAST {
         let options = query.options
-        guard query.pattern.utf8.count <= PatternLimit.length else {
+        guard query.pattern.utf8.count <= PatternLimits.maxLength else {
             throw PatternError(
                 "pattern is \(query.pattern.utf8.count) bytes, the limit is "
-                    + "\(PatternLimit.length)", at: 0)
+                    + "\(PatternLimits.maxLength)", at: 0)
         }
         var parser = PatternParser(query.pattern, ignoringCase: options.ignoresCase)
         parser.flags.endsLinesWithCRLF = options.endsLinesWithCRLF
@@ -48,33 +48,33 @@ struct PatternParser {
     }
 
     /// The syntax tree of `$`, which in CRLF mode includes an optional carriage return.
-    var lineEnd: Syntax {
+    var lineEnd: RegexAST {
         guard flags.endsLinesWithCRLF else { return .look(.lineEnd) }
-        let carriageReturn = Syntax.repetition(
-            .scalars(.carriageReturn), least: 0, most: 1, isLazy: true)
+        let carriageReturn = RegexAST.repetition(
+            .scalars(.carriageReturn), minCount: 0, maxCount: 1, isLazy: true)
         return .concatenation([carriageReturn, .look(.lineEnd)])
     }
 
-    private mutating func literal() throws(PatternError) -> Syntax {
-        var items: [Syntax] = []
+    private mutating func literal() throws(PatternError) -> RegexAST {
+        var items: [RegexAST] = []
         while let scalar = take() { items.append(try character(scalar)) }
         return .concatenation(items)
     }
 
-    private mutating func pattern() throws(PatternError) -> Syntax {
+    private mutating func pattern() throws(PatternError) -> RegexAST {
         let syntax = try alternation()
         guard next == scalars.count else { throw failure("unopened group: unmatched )") }
         return syntax
     }
 
-    private mutating func alternation() throws(PatternError) -> Syntax {
+    private mutating func alternation() throws(PatternError) -> RegexAST {
         var branches = [try concatenation()]
         while skip("|") { branches.append(try concatenation()) }
         return branches.count == 1 ? branches[0] : .alternation(branches)
     }
 
-    private mutating func concatenation() throws(PatternError) -> Syntax {
-        var items: [Syntax] = []
+    private mutating func concatenation() throws(PatternError) -> RegexAST {
+        var items: [RegexAST] = []
         while true {
             skipVerboseSpace()
             guard let scalar = peek, scalar != "|", scalar != ")" else { break }
@@ -87,13 +87,13 @@ struct PatternParser {
 
     /// Parses one atom. Returns nil for a construct that produces no node and cannot be repeated,
     /// such as `(?i)`.
-    private mutating func atom() throws(PatternError) -> Syntax? {
+    private mutating func atom() throws(PatternError) -> RegexAST? {
         guard let scalar = take() else { return nil }
         switch scalar {
-        case ".": return .scalars(try lineClass(.all, since: next - 1))
+        case ".": return .scalars(try removingLineTerminators(.all, since: next - 1))
         case "^": return .look(.lineStart)
         case "$": return lineEnd
-        case "[": return .scalars(try lineClass(characterClass(), since: next - 1))
+        case "[": return .scalars(try removingLineTerminators(characterClass(), since: next - 1))
         case "(": return try group()
         case "\\": return try escape()
         case "*", "+", "?", "{":
@@ -103,8 +103,8 @@ struct PatternParser {
     }
 
     /// Returns the node for one literal scalar, including its case variants if case is ignored.
-    func character(_ scalar: Unicode.Scalar) throws(PatternError) -> Syntax {
-        try .scalars(lineClass(folded(ScalarSet(scalar.value)), since: next - 1))
+    func character(_ scalar: Unicode.Scalar) throws(PatternError) -> RegexAST {
+        try .scalars(removingLineTerminators(folded(ScalarSet(scalar.value)), since: next - 1))
     }
 
     func folded(_ set: ScalarSet) -> ScalarSet {
@@ -112,7 +112,9 @@ struct PatternParser {
     }
 
     /// Returns `set` without line terminators. Throws if the set contains only line terminators.
-    func lineClass(_ set: ScalarSet, since start: Int) throws(PatternError) -> ScalarSet {
+    func removingLineTerminators(_ set: ScalarSet, since start: Int) throws(PatternError)
+        -> ScalarSet
+    {
         var rest = set.contains(10) ? set.subtracting(.lineFeed) : set
         if flags.endsLinesWithCRLF, rest.contains(13) { rest = rest.subtracting(.carriageReturn) }
         guard !rest.isEmpty || set.isEmpty else {
@@ -124,13 +126,13 @@ struct PatternParser {
 
     /// Parses a group after its `(`. Returns nil for a flag group such as `(?i)`, which applies
     /// until the enclosing group ends.
-    private mutating func group() throws(PatternError) -> Syntax? {
+    private mutating func group() throws(PatternError) -> RegexAST? {
         let start = next - 1
         let outer = flags
         if skip("?") {
             guard try !groupPrefix(since: start) else { return nil }
         }
-        try enter()
+        try increaseDepth()
         let syntax = try alternation()
         guard skip(")") else { throw PatternError("unclosed group", at: start) }
         depth -= 1
@@ -192,35 +194,39 @@ struct PatternParser {
 
 extension PatternParser {
     private mutating func repetitions(
-        of item: Syntax, since start: Int
-    ) throws(PatternError) -> Syntax {
+        of item: RegexAST, since start: Int
+    ) throws(PatternError) -> RegexAST {
         var syntax = item
         let outer = depth
         while let bounds = try repetitionBounds() {
-            try enter()
+            try increaseDepth()
             let isLazy = skip("?") != flags.swapsGreed
             syntax = .repetition(
-                syntax, least: bounds.least, most: bounds.most, isLazy: isLazy)
+                syntax, minCount: bounds.minCount, maxCount: bounds.maxCount, isLazy: isLazy)
         }
         depth = outer
         return syntax
     }
 
-    private mutating func repetitionBounds() throws(PatternError) -> (least: Int, most: Int?)? {
+    private mutating func repetitionBounds() throws(PatternError) -> (
+        minCount: Int, maxCount: Int?
+    )? {
         skipVerboseSpace()
         if skip("*") { return (0, nil) }
         if skip("+") { return (1, nil) }
         if skip("?") { return (0, 1) }
         guard skip("{") else { return nil }
         let start = next - 1
-        let least = try number()
-        var most: Int? = least
-        if skip(",") { most = peek == "}" ? nil : try number() }
+        let minCount = try number()
+        var maxCount: Int? = minCount
+        if skip(",") { maxCount = peek == "}" ? nil : try number() }
         guard skip("}") else { throw PatternError("unclosed repetition", at: start) }
-        if let most, most < least {
-            throw PatternError("invalid repetition range: minimum \(least) is greater than maximum \(most)", at: start)
+        if let maxCount, maxCount < minCount {
+            throw PatternError(
+                "invalid repetition range: minimum \(minCount) is greater than maximum \(maxCount)",
+                at: start)
         }
-        return (least, most)
+        return (minCount, maxCount)
     }
 
     private mutating func number() throws(PatternError) -> Int {
@@ -229,19 +235,20 @@ extension PatternParser {
         while let scalar = peek, isDigit(scalar) {
             value = value * 10 + Int(scalar.value - 48)
             next += 1
-            guard value <= PatternLimit.repetition else {
+            guard value <= PatternLimits.maxRepetition else {
                 throw PatternError(
-                    "repetition count exceeds the limit of \(PatternLimit.repetition)", at: start)
+                    "repetition count exceeds the limit of \(PatternLimits.maxRepetition)",
+                    at: start)
             }
         }
         guard next > start else { throw failure("repetition needs a number") }
         return value
     }
 
-    mutating func enter() throws(PatternError) {
+    mutating func increaseDepth() throws(PatternError) {
         depth += 1
-        guard depth <= PatternLimit.nesting else {
-            throw failure("nesting depth exceeds the limit of \(PatternLimit.nesting)")
+        guard depth <= PatternLimits.maxNesting else {
+            throw failure("nesting depth exceeds the limit of \(PatternLimits.maxNesting)")
         }
     }
 

@@ -53,10 +53,10 @@ struct ScalarSet: Hashable, Sendable {
         guard index < ranges.count, ranges[index].lowerBound <= span.upperBound else {
             return .none
         }
-        let isWhole =
+        let coversAll =
             ranges[index].lowerBound <= span.lowerBound
             && ranges[index].upperBound >= span.upperBound
-        return isWhole ? .all : .some
+        return coversAll ? .all : .some
     }
 
     /// Returns the ranges that overlap `span`.

@@ -43,18 +43,18 @@ enum UnicodeSets {
     /// Returns the set for `\p{name}`: a general category, binary property or script, optionally
     /// written as `gc=…` or `sc=…`. Case, spaces, hyphens and underscores are ignored.
     static func named(_ name: String) -> ScalarSet? {
-        let plain = plain(name)
-        let parts = plain.split(
+        let normalized = normalized(name)
+        let parts = normalized.split(
             omittingEmptySubsequences: false, whereSeparator: { $0 == "=" || $0 == ":" })
         if parts.count == 2 { return named(String(parts[1]), of: parts[0]) }
-        switch plain {
+        switch normalized {
         case "any": return .all
         case "assigned": return categorySet("cn")?.inverted
         case "ascii": return ScalarSet([0...0x7f])
         case "whitespace", "space": return space
         default:
-            return UnicodeProperties.named(plain) ?? categorySet(plain)
-                ?? UnicodeScripts.set(plain)
+            return UnicodeProperties.named(normalized) ?? categorySet(normalized)
+                ?? UnicodeScripts.set(normalized)
         }
     }
 
@@ -66,7 +66,7 @@ enum UnicodeSets {
         }
     }
 
-    private static func plain(_ name: String) -> String {
+    private static func normalized(_ name: String) -> String {
         String(name.lowercased().filter { $0 != "_" && $0 != " " && $0 != "-" })
     }
 

@@ -26,19 +26,19 @@ package struct HistoryChecker {
         package let key: Key
         package let level: Consistency
         /// Whether a read passes the key's committed version as its minimum version.
-        package let namesVersion: Bool
+        package let usesMinVersion: Bool
 
         package init(
-            _ kind: Kind, _ key: Key, _ level: Consistency, namesVersion: Bool = false
+            _ kind: Kind, _ key: Key, _ level: Consistency, usesMinVersion: Bool = false
         ) {
             self.kind = kind
             self.key = key
             self.level = level
-            self.namesVersion = namesVersion
+            self.usesMinVersion = usesMinVersion
         }
 
         /// Whether the operation must observe every version committed before its invocation.
-        var isCertain: Bool { level != .one || namesVersion }
+        var mustSeeCommitted: Bool { level != .one || usesMinVersion }
     }
 
     /// The result of an operation as its client sees it.
@@ -49,22 +49,22 @@ package struct HistoryChecker {
         case exchanged([UInt8]?, Version)
         case failed(Failure)
         /// The client received no reply, so the operation may or may not have been applied.
-        case lost
+        case noReply
     }
 
     /// An invoked operation, with the state of its key at the time of invocation.
     private struct Call {
         let operation: Operation
-        let began: WallTime
+        let invokedAt: WallTime
         /// The key's newest committed version at the time of invocation.
-        let floor: Version
+        let committedVersion: Version
         /// The newest version that a read had found deleted. It must not reappear.
-        let gone: Version
+        let deletedVersion: Version
         var hasEnded = false
     }
 
     /// A delete or an expiry that can explain a read which finds no value.
-    private struct Eraser {
+    private struct Removal {
         let call: Int
         /// The version of the write; nil while it is unknown.
         var version: Version?
@@ -74,7 +74,7 @@ package struct HistoryChecker {
 
     /// A value as a dictionary key. It hashes all bytes at once, which is faster than `Array`'s
     /// element-wise hashing.
-    private struct Text: Hashable {
+    private struct ValueBytes: Hashable {
         let bytes: [UInt8]
 
         func hash(into hasher: inout Hasher) {
@@ -84,14 +84,14 @@ package struct HistoryChecker {
 
     /// The versions and removals observed so far for one key.
     private struct KeyHistory {
-        var floor = Version.zero
-        var gone = Version.zero
+        var committedVersion = Version.zero
+        var deletedVersion = Version.zero
         var values: [Version: [UInt8]] = [:]
-        var erasers: [Eraser] = []
+        var removals: [Removal] = []
     }
 
     package private(set) var violations: [String] = []
-    package private(set) var ended = 0
+    package private(set) var completed = 0
     package private(set) var succeeded = 0
     /// Maximum difference between a node's wall clock and true time.
     private let skew: Duration
@@ -101,17 +101,17 @@ package struct HistoryChecker {
     private var calls: [Call] = []
     private var keys: [Key: KeyHistory] = [:]
     /// Maps each written value to the number of the call that wrote it.
-    private var writers: [Text: Int] = [:]
-    private var firstLines: [Text: Key] = [:]
-    private var seen: Set<Int> = []
-    private var denied: Set<Int> = []
+    private var writers: [ValueBytes: Int] = [:]
+    private var firstLines: [ValueBytes: Key] = [:]
+    private var observedWrites: Set<Int> = []
+    private var failedWrites: Set<Int> = []
     /// Histories for the linearizability check. The entry is nil for a key that has had an expiry
     /// or a write at ONE.
     private var registers: [Key: RegisterHistory?] = [:]
     /// Logical time, advanced by every invocation and completion.
-    private var moment = 0
+    private var eventIndex = 0
     /// Number of crashes of each machine.
-    private var losses: [Int: Int] = [:]
+    private var crashCount: [Int: Int] = [:]
 
     package init(skew: Duration, allowsEviction: Bool = false) {
         self.skew = skew
@@ -123,84 +123,85 @@ package struct HistoryChecker {
     /// - Parameter time: The invocation time. A read may return values that have not expired by
     ///   then.
     /// - Parameter earlier: The preceding call on the same connection, if it is still in flight.
-    package mutating func begin(
+    package mutating func invoke(
         _ operation: Operation, at time: WallTime, after earlier: Int? = nil
     ) -> Int {
         let number = calls.count
-        note(operation, number, after: earlier)
+        recordInRegister(operation, number, after: earlier)
         let known = keys[operation.key]
         calls.append(
             Call(
-                operation: operation, began: time, floor: known?.floor ?? .zero,
-                gone: known?.gone ?? .zero))
+                operation: operation, invokedAt: time,
+                committedVersion: known?.committedVersion ?? .zero,
+                deletedVersion: known?.deletedVersion ?? .zero))
         switch operation.kind {
         case .get: break
-        case .exchange(let value): begin(value, of: operation.key, number)
+        case .exchange(let value): invoke(value, of: operation.key, number)
         case .set(let value, let expiry):
-            begin(value, of: operation.key, number)
-            if let expiry { add(Eraser(call: number, expiry: expiry), to: operation.key) }
-        case .delete: add(Eraser(call: number, expiry: nil), to: operation.key)
+            invoke(value, of: operation.key, number)
+            if let expiry { add(Removal(call: number, expiry: expiry), to: operation.key) }
+        case .delete: add(Removal(call: number, expiry: nil), to: operation.key)
         case .expire(let expiry):
-            if let expiry { add(Eraser(call: number, expiry: expiry), to: operation.key) }
+            if let expiry { add(Removal(call: number, expiry: expiry), to: operation.key) }
         }
         return number
     }
 
-    private mutating func begin(_ value: [UInt8], of key: Key, _ number: Int) {
-        let previous = writers.updateValue(number, forKey: Text(bytes: value))
+    private mutating func invoke(_ value: [UInt8], of key: Key, _ number: Int) {
+        let previous = writers.updateValue(number, forKey: ValueBytes(bytes: value))
         precondition(previous == nil, "every written value must be unique")
-        firstLines[Text(bytes: Array(value.prefix { $0 != 10 }))] = key
+        firstLines[ValueBytes(bytes: Array(value.prefix { $0 != 10 }))] = key
     }
 
-    private mutating func add(_ eraser: Eraser, to key: Key) {
-        keys[key, default: KeyHistory()].erasers.append(eraser)
+    private mutating func add(_ removal: Removal, to key: Key) {
+        keys[key, default: KeyHistory()].removals.append(removal)
     }
 
-    package mutating func end(_ number: Int, _ outcome: Outcome, at time: WallTime) {
+    package mutating func complete(_ number: Int, _ outcome: Outcome, at time: WallTime) {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
-        ended += 1
+        completed += 1
         let call = calls[number]
-        note(outcome, of: call.operation, number)
+        recordInRegister(outcome, of: call.operation, number)
         switch outcome {
-        case .entry(let entry?): read(entry, number, call)
-        case .entry(nil): readNothing(number, call, at: time)
-        case .written(let receipt): wrote(receipt, number, call, at: time)
-        case .exchanged(_, let version): wrote(version, number, call)
-        case .failed(let failure): failed(failure, number, call)
-        case .lost: break
+        case .entry(let entry?): checkValue(entry, number, call)
+        case .entry(nil): checkMiss(number, call, at: time)
+        case .written(let receipt): checkWrite(receipt, number, call, at: time)
+        case .exchanged(_, let version): checkWrite(version, number, call)
+        case .failed(let failure): checkFailure(failure, number, call)
+        case .noReply: break
         }
         switch outcome {
         case .entry, .written, .exchanged: succeeded += 1
-        case .failed, .lost: break
+        case .failed, .noReply: break
         }
     }
 
     /// Checks a read that was performed as part of another request, such as a grep.
-    package mutating func judge(_ number: Int, found entry: Entry?, at time: WallTime) {
+    package mutating func checkRead(_ number: Int, found entry: Entry?, at time: WallTime) {
         guard !calls[number].hasEnded else { return }
         calls[number].hasEnded = true
         if let entry {
-            read(entry, number, calls[number])
+            checkValue(entry, number, calls[number])
         } else {
-            readNothing(number, calls[number], at: time)
+            checkMiss(number, calls[number], at: time)
         }
     }
 
     /// Returns the newest committed version of a call's key at the time of its invocation.
-    package func floor(of call: Int) -> Version { calls[call].floor }
+    package func committedVersion(of call: Int) -> Version { calls[call].committedVersion }
 
     /// Records that a machine crashed and lost its in-memory state.
-    package mutating func crashed(_ machine: Int) { losses[machine, default: 0] += 1 }
+    package mutating func recordCrash(_ machine: Int) { crashCount[machine, default: 0] += 1 }
 
-    package func losses(of machine: Int) -> Int { losses[machine] ?? 0 }
+    package func crashCount(of machine: Int) -> Int { crashCount[machine] ?? 0 }
 
     /// Returns whether any value written to the key starts with this line.
-    package func wasBegun(_ line: [UInt8], of key: Key) -> Bool {
-        firstLines[Text(bytes: line)] == key
+    package func wasWritten(_ line: [UInt8], of key: Key) -> Bool {
+        firstLines[ValueBytes(bytes: line)] == key
     }
 
-    private mutating func complain(_ number: Int, _ call: Call, _ text: String) {
+    private mutating func reportViolation(_ number: Int, _ call: Call, _ text: String) {
         violations.append(
             "call \(number), \(call.operation.verb) \(call.operation.key) at"
                 + " \(call.operation.level.rawValue): \(text)")
@@ -208,114 +209,129 @@ package struct HistoryChecker {
 }
 
 extension HistoryChecker {
-    private mutating func read(_ entry: Entry, _ number: Int, _ call: Call) {
+    private mutating func checkValue(_ entry: Entry, _ number: Int, _ call: Call) {
         let key = call.operation.key
         guard case .get = call.operation.kind else {
-            return complain(number, call, "received a read reply for an operation that is not a read")
+            return reportViolation(
+                number, call, "received a read reply for an operation that is not a read")
         }
         checkOrigin(of: entry, number, call)
         if let known = keys[key]?.values[entry.version], known != entry.value {
-            complain(number, call, "version \(entry.version) has two different values (V2)")
+            reportViolation(number, call, "version \(entry.version) has two different values (V2)")
         }
         keys[key, default: KeyHistory()].values[entry.version] = entry.value
-        if let expiry = entry.expiry, expiry + skew < call.began {
-            complain(number, call, "read a value that expired at \(expiry.milliseconds)")
+        if let expiry = entry.expiry, expiry + skew < call.invokedAt {
+            reportViolation(number, call, "read a value that expired at \(expiry.milliseconds)")
         }
-        guard call.operation.isCertain else { return }
-        if entry.version < call.floor {
-            complain(number, call, "stale read: \(entry.version) is older than \(call.floor) (W2, R2, R4)")
+        guard call.operation.mustSeeCommitted else { return }
+        if entry.version < call.committedVersion {
+            reportViolation(
+                number, call,
+                "stale read: \(entry.version) is older than \(call.committedVersion) (W2, R2, R4)")
         }
         guard call.operation.level != .one else { return }
-        if call.gone > .zero, entry.version <= call.gone {
-            complain(number, call, "read \(entry.version), which an earlier read found deleted (R2, T4)")
+        if call.deletedVersion > .zero, entry.version <= call.deletedVersion {
+            reportViolation(
+                number, call, "read \(entry.version), which an earlier read found deleted (R2, T4)")
         }
-        raise(key, to: entry.version)
+        raiseCommittedVersion(key, to: entry.version)
     }
 
     private mutating func checkOrigin(of entry: Entry, _ number: Int, _ call: Call) {
-        guard let writer = writers[Text(bytes: entry.value)],
+        guard let writer = writers[ValueBytes(bytes: entry.value)],
             calls[writer].operation.key == call.operation.key
-        else { return complain(number, call, "read a value that was never written to this key") }
-        seen.insert(writer)
-        if denied.contains(writer) {
-            complain(number, call, "aborted read: the value's write failed with \"nothing was written\" (W4)")
+        else {
+            return reportViolation(number, call, "read a value that was never written to this key")
+        }
+        observedWrites.insert(writer)
+        if failedWrites.contains(writer) {
+            reportViolation(
+                number, call,
+                "aborted read: the value's write failed with \"nothing was written\" (W4)")
         }
     }
 
     /// Checks a read that found no value. That is valid only if no version was committed, or if a
     /// delete or expiry at or above the committed version explains it.
-    private mutating func readNothing(_ number: Int, _ call: Call, at time: WallTime) {
-        guard call.operation.isCertain, call.floor > .zero else { return }
+    private mutating func checkMiss(_ number: Int, _ call: Call, at time: WallTime) {
+        guard call.operation.mustSeeCommitted, call.committedVersion > .zero else { return }
         guard !allowsEviction else { return }
         let key = call.operation.key
-        let reasons = (keys[key]?.erasers ?? []).filter { eraser in
-            guard eraser.version.map({ $0 >= call.floor }) ?? true else { return false }
-            return eraser.expiry.map { $0 <= time + skew } ?? true
+        let reasons = (keys[key]?.removals ?? []).filter { removal in
+            guard removal.version.map({ $0 >= call.committedVersion }) ?? true else { return false }
+            return removal.expiry.map { $0 <= time + skew } ?? true
         }
         guard !reasons.isEmpty else {
-            return complain(number, call, "lost write: read no value, but \(call.floor) was committed (W2, R2)")
+            return reportViolation(
+                number, call,
+                "lost write: read no value, but \(call.committedVersion) was committed (W2, R2)")
         }
         // Only deletes are final: an expired value may still be visible on a node whose clock is
         // behind.
         guard call.operation.level != .one, reasons.allSatisfy({ $0.expiry == nil }) else { return }
-        let gone = keys[key]?.gone ?? .zero
-        keys[key]?.gone = max(gone, call.floor)
+        let deletedVersion = keys[key]?.deletedVersion ?? .zero
+        keys[key]?.deletedVersion = max(deletedVersion, call.committedVersion)
     }
 
-    private mutating func wrote(
+    private mutating func checkWrite(
         _ receipt: WriteReceipt, _ number: Int, _ call: Call, at time: WallTime
     ) {
         let key = call.operation.key
         guard receipt.version > .zero else {
             // The expire command changed nothing, so it counts as a read.
-            if !receipt.existed { readNothing(number, call, at: time) }
-            return forgetEraser(number, key)
+            if !receipt.existed { checkMiss(number, call, at: time) }
+            return discardRemoval(number, key)
         }
-        settleEraser(number, key, receipt.version)
-        let needed = call.operation.level.needed(of: receipt.owners)
+        setRemovalVersion(number, key, receipt.version)
+        let needed = call.operation.level.repliesNeeded(of: receipt.owners)
         if receipt.acks < needed || receipt.acks > receipt.owners {
-            complain(number, call, "invalid ack count: \(receipt.acks) of \(receipt.owners) owners (W1)")
+            reportViolation(
+                number, call, "invalid ack count: \(receipt.acks) of \(receipt.owners) owners (W1)")
         }
         guard call.operation.level != .one else { return }
-        wrote(receipt.version, number, call)
+        checkWrite(receipt.version, number, call)
     }
 
-    private mutating func wrote(_ version: Version, _ number: Int, _ call: Call) {
-        if version <= call.floor {
-            complain(number, call, "write got version \(version), which is not above the committed"
-                + " \(call.floor) (W2)")
+    private mutating func checkWrite(_ version: Version, _ number: Int, _ call: Call) {
+        if version <= call.committedVersion {
+            reportViolation(
+                number, call,
+                "write got version \(version), which is not above the committed"
+                    + " \(call.committedVersion) (W2)")
         }
-        raise(call.operation.key, to: version)
+        raiseCommittedVersion(call.operation.key, to: version)
     }
 
-    private mutating func failed(_ failure: Failure, _ number: Int, _ call: Call) {
+    private mutating func checkFailure(_ failure: Failure, _ number: Int, _ call: Call) {
         if failure.isDefinite {
-            forgetEraser(number, call.operation.key)
+            discardRemoval(number, call.operation.key)
             switch call.operation.kind {
             case .set, .exchange: break
             default: return
             }
-            denied.insert(number)
-            if seen.contains(number) {
-                complain(number, call, "write failed with \"nothing was written\", but its value has been read (W4)")
+            failedWrites.insert(number)
+            if observedWrites.contains(number) {
+                reportViolation(
+                    number, call,
+                    "write failed with \"nothing was written\", but its value has been read (W4)")
             }
         } else if let version = failure.version {
-            settleEraser(number, call.operation.key, version)
+            setRemovalVersion(number, call.operation.key, version)
         }
     }
 
-    private mutating func raise(_ key: Key, to version: Version) {
-        let floor = keys[key]?.floor ?? .zero
-        keys[key, default: KeyHistory()].floor = max(floor, version)
+    private mutating func raiseCommittedVersion(_ key: Key, to version: Version) {
+        let committedVersion = keys[key]?.committedVersion ?? .zero
+        keys[key, default: KeyHistory()].committedVersion = max(committedVersion, version)
     }
 
-    private mutating func forgetEraser(_ call: Int, _ key: Key) {
-        keys[key]?.erasers.removeAll { $0.call == call }
+    private mutating func discardRemoval(_ call: Int, _ key: Key) {
+        keys[key]?.removals.removeAll { $0.call == call }
     }
 
-    private mutating func settleEraser(_ call: Int, _ key: Key, _ version: Version) {
-        guard let index = keys[key]?.erasers.firstIndex(where: { $0.call == call }) else { return }
-        keys[key]?.erasers[index].version = version
+    private mutating func setRemovalVersion(_ call: Int, _ key: Key, _ version: Version) {
+        guard let index = keys[key]?.removals.firstIndex(where: { $0.call == call }) else { return }
+        keys[key]?.removals[index].version = version
     }
 }
 
@@ -334,8 +350,10 @@ extension HistoryChecker.Operation {
 /// Linearizability check: the QUORUM reads, writes and deletes of a key must behave like operations
 /// on a single register, with each write applied at most once.
 extension HistoryChecker {
-    private mutating func note(_ operation: Operation, _ number: Int, after earlier: Int?) {
-        moment += 2
+    private mutating func recordInRegister(
+        _ operation: Operation, _ number: Int, after earlier: Int?
+    ) {
+        eventIndex += 2
         let effect: RegisterHistory.Effect?
         switch operation.kind {
         case .get: effect = nil
@@ -352,38 +370,41 @@ extension HistoryChecker {
             return
         }
         registers[operation.key, default: RegisterHistory()]?
-            .begin(number, effect, at: moment, after: earlier)
+            .begin(number, effect, at: eventIndex, after: earlier)
     }
 
-    private mutating func note(_ outcome: Outcome, of operation: Operation, _ number: Int) {
-        moment += 2
+    private mutating func recordInRegister(
+        _ outcome: Outcome, of operation: Operation, _ number: Int
+    ) {
+        eventIndex += 2
         let key = operation.key
         switch outcome {
         case .entry(let entry):
-            let writer = entry.map { writers[Text(bytes: $0.value)] ?? -1 }
-            registers[key]??.end(number, .read(writer), at: moment)
+            let writer = entry.map { writers[ValueBytes(bytes: $0.value)] ?? -1 }
+            registers[key]??.end(number, .read(writer), at: eventIndex)
         case .written:
             let isDelete = operation.kind == .delete
-            registers[key]??.end(number, .write(isDelete ? nil : number), at: moment)
+            registers[key]??.end(number, .write(isDelete ? nil : number), at: eventIndex)
         case .exchanged(let value, _):
-            let found = value.map { writers[Text(bytes: $0)] ?? -1 }
-            registers[key]??.end(number, .exchange(found: found, number), at: moment)
+            let found = value.map { writers[ValueBytes(bytes: $0)] ?? -1 }
+            registers[key]??.end(number, .exchange(found: found, number), at: eventIndex)
         case .failed(let failure) where failure.isDefinite: registers[key]??.forget(number)
-        case .failed, .lost: break
+        case .failed, .noReply: break
         }
     }
 
     /// Number of keys covered by the linearizability check.
-    package var judgedKeys: Int { registers.values.count { $0 != nil } }
+    package var checkedKeyCount: Int { registers.values.count { $0 != nil } }
 
     /// Checks each key's history for linearizability. Call this after all operations have
     /// completed.
-    package mutating func judgeValues() {
+    package mutating func checkLinearizability() {
         for (key, register) in registers.sorted(by: { $0.key < $1.key }) {
-            guard let register, let number = register.firstUnexplained() else { continue }
-            complain(
+            guard let register, let number = register.firstNonlinearizableCall() else { continue }
+            reportViolation(
                 number, calls[number],
-                "the history of \(key) is not linearizable (W2):\n    " + register.story(until: number).joined(separator: "\n    "))
+                "the history of \(key) is not linearizable (W2):\n    "
+                    + register.describeCalls(until: number).joined(separator: "\n    "))
         }
     }
 }

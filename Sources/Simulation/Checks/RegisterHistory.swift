@@ -39,26 +39,26 @@ package struct RegisterHistory {
 
     /// Records the invocation of a call. `effect` is nil for a read, and the time is a counter of
     /// all invocations and completions.
-    package mutating func begin(_ call: Int, _ effect: Effect?, at moment: Int, after: Int?) {
-        calls[call] = Call(effect: effect, began: moment, after: after)
+    package mutating func begin(_ call: Int, _ effect: Effect?, at time: Int, after: Int?) {
+        calls[call] = Call(effect: effect, began: time, after: after)
     }
 
-    package mutating func end(_ call: Int, _ effect: Effect, at moment: Int) {
+    package mutating func end(_ call: Int, _ effect: Effect, at time: Int) {
         calls[call]?.effect = effect
-        calls[call]?.ended = moment
+        calls[call]?.ended = time
     }
 
     /// Removes a call that definitely failed.
     package mutating func forget(_ call: Int) { calls[call] = nil }
 
     /// Returns the first call that cannot be linearized, or nil if the history is linearizable.
-    package func firstUnexplained() -> Int? {
-        var search = Search()
-        for (moment, call, isEnd) in events(&search) {
+    package func firstNonlinearizableCall() -> Int? {
+        var search = LinearizationSearch()
+        for (time, call, isEnd) in events(&search) {
             if isEnd {
-                guard search.end(call, at: moment) else { return call }
+                guard search.end(call, at: time) else { return call }
             } else {
-                search.begin(call, at: moment)
+                search.begin(call, at: time)
             }
         }
         return nil
@@ -66,7 +66,7 @@ package struct RegisterHistory {
 
     /// Describes the last 20 calls invoked before this call completed, oldest first, for a failure
     /// report.
-    package func story(until number: Int) -> [String] {
+    package func describeCalls(until number: Int) -> [String] {
         guard let end = calls[number]?.ended else { return [] }
         let earlier = calls.filter { $0.value.began < end }
             .sorted { $0.value.began < $1.value.began }
@@ -79,7 +79,7 @@ package struct RegisterHistory {
 
     /// Returns the last completed call that precedes `call` on its connection. Calls with unknown
     /// outcomes are skipped, because they may take effect later.
-    private func certain(before call: Call) -> Int? {
+    private func lastCompleted(before call: Call) -> Int? {
         var earlier = call.after
         while let number = earlier, calls[number]?.ended == nil { earlier = calls[number]?.after }
         return earlier
@@ -88,7 +88,9 @@ package struct RegisterHistory {
     /// Returns all invocations and completions in time order. A write with an unknown outcome is
     /// included only if its value was read, and then completes before that read. A delete with an
     /// unknown outcome may take effect at any time after its invocation.
-    private func events(_ search: inout Search) -> [(moment: Int, call: Int, isEnd: Bool)] {
+    private func events(_ search: inout LinearizationSearch) -> [(
+        moment: Int, call: Int, isEnd: Bool
+    )] {
         var firstReads: [Int: Int] = [:]
         for case let call in calls.values {
             guard let value = call.effect?.found, let ended = call.ended else { continue }
@@ -101,7 +103,7 @@ package struct RegisterHistory {
             if ended == nil {
                 guard case .write(let value) = effect else { continue }
                 guard value != nil else {
-                    search.looseDeletes.append(call.began)
+                    search.indeterminateDeletes.append(call.began)
                     continue
                 }
                 // Complete the write just before the read. Event times are two apart, so this time
@@ -110,11 +112,12 @@ package struct RegisterHistory {
                 ended = read - 1
             }
             guard let ended else { continue }
-            search.calls[number] = Search.Known(effect: effect, after: certain(before: call))
+            search.calls[number] = LinearizationSearch.CompletedCall(
+                effect: effect, after: lastCompleted(before: call))
             events.append((call.began, number, false))
             events.append((ended, number, true))
         }
-        search.looseDeletes.sort()
+        search.indeterminateDeletes.sort()
         return events.sorted { left, right in
             (left.moment, left.isEnd ? 1 : 0, left.call)
                 < (right.moment, right.isEnd ? 1 : 0, right.call)
@@ -123,9 +126,9 @@ package struct RegisterHistory {
 }
 
 /// The set of states that the register can be in after the events processed so far.
-private struct Search {
+private struct LinearizationSearch {
     /// A call that the linearization must include.
-    struct Known {
+    struct CompletedCall {
         let effect: RegisterHistory.Effect
         let after: Int?
     }
@@ -134,52 +137,52 @@ private struct Search {
     struct State: Hashable {
         var value: Int?
         /// Bit mask of the pending calls that have taken effect.
-        var done: UInt64 = 0
+        var linearized: UInt64 = 0
     }
 
-    var calls: [Int: Known] = [:]
+    var calls: [Int: CompletedCall] = [:]
     /// Invocation times of the deletes whose outcome is unknown.
-    var looseDeletes: [Int] = []
+    var indeterminateDeletes: [Int] = []
     /// The possible states, each with the fewest indeterminate deletes needed to reach it.
     private var states: [State: Int] = [State(): 0]
-    private var open: [Int?] = []
+    private var pending: [Int?] = []
     private var now = 0
 
-    mutating func begin(_ call: Int, at moment: Int) {
-        now = moment
-        if let free = open.firstIndex(of: nil) {
-            open[free] = call
+    mutating func begin(_ call: Int, at time: Int) {
+        now = time
+        if let free = pending.firstIndex(of: nil) {
+            pending[free] = call
         } else {
-            open.append(call)
+            pending.append(call)
         }
-        precondition(open.count <= 64, "more than 64 concurrent calls on one key")
+        precondition(pending.count <= 64, "more than 64 concurrent calls on one key")
     }
 
     /// Processes the completion of a call. Returns false if the call cannot be linearized from any
     /// state.
-    mutating func end(_ call: Int, at moment: Int) -> Bool {
-        now = moment
-        guard let place = open.firstIndex(of: call) else { return true }
-        let bit = UInt64(1) << UInt64(place)
-        let available = looseDeletes.count { $0 <= now }
+    mutating func end(_ call: Int, at time: Int) -> Bool {
+        now = time
+        guard let slot = pending.firstIndex(of: call) else { return true }
+        let bit = UInt64(1) << UInt64(slot)
+        let available = indeterminateDeletes.count { $0 <= now }
         var reached: [State: Int] = [:]
         var seen = states
-        var left = Array(states)
-        while let (state, used) = left.popLast() {
+        var frontier = Array(states)
+        while let (state, used) = frontier.popLast() {
             guard seen[state] == used else { continue }
-            if state.done & bit != 0 {
+            if state.linearized & bit != 0 {
                 var next = state
-                next.done &= ~bit
+                next.linearized &= ~bit
                 reached[next] = min(reached[next] ?? .max, used)
                 continue
             }
             for (next, used) in successors(of: state, used, available)
             where used < seen[next] ?? .max {
                 seen[next] = used
-                left.append((next, used))
+                frontier.append((next, used))
             }
         }
-        open[place] = nil
+        pending[slot] = nil
         states = reached
         return !reached.isEmpty
     }
@@ -189,29 +192,31 @@ private struct Search {
     ) -> [(State, Int)] {
         var next: [(State, Int)] = []
         if state.value != nil, used < available {
-            next.append((State(value: nil, done: state.done), used + 1))
+            next.append((State(value: nil, linearized: state.linearized), used + 1))
         }
-        for (place, call) in open.enumerated() {
-            let bit = UInt64(1) << UInt64(place)
-            guard let call, state.done & bit == 0, let known = calls[call],
-                !isOpen(known.after, in: state)
+        for (slot, call) in pending.enumerated() {
+            let bit = UInt64(1) << UInt64(slot)
+            guard let call, state.linearized & bit == 0, let known = calls[call],
+                !isPending(known.after, in: state)
             else { continue }
             switch known.effect {
             case .read(let value) where value != state.value: continue
-            case .read: next.append((State(value: state.value, done: state.done | bit), used))
-            case .write(let value): next.append((State(value: value, done: state.done | bit), used))
+            case .read:
+                next.append((State(value: state.value, linearized: state.linearized | bit), used))
+            case .write(let value):
+                next.append((State(value: value, linearized: state.linearized | bit), used))
             case .exchange(let found, _) where found != state.value: continue
             case .exchange(_, let value):
-                next.append((State(value: value, done: state.done | bit), used))
+                next.append((State(value: value, linearized: state.linearized | bit), used))
             }
         }
         return next
     }
 
     /// Returns whether `call` has been invoked but has not yet taken effect in `state`.
-    private func isOpen(_ call: Int?, in state: State) -> Bool {
-        guard let call, let place = open.firstIndex(of: call) else { return false }
-        return state.done & UInt64(1) << UInt64(place) == 0
+    private func isPending(_ call: Int?, in state: State) -> Bool {
+        guard let call, let slot = pending.firstIndex(of: call) else { return false }
+        return state.linearized & UInt64(1) << UInt64(slot) == 0
     }
 }
 

@@ -8,7 +8,7 @@ package struct CrashExperiment {
     package let crashes: Int
     private var suspected: [Duration] = []
     private var died: [Duration] = []
-    private var told: [Duration] = []
+    private var disseminated: [Duration] = []
     /// Number of times that any node declared a live node dead.
     package private(set) var falsePositives = 0
 
@@ -22,12 +22,12 @@ package struct CrashExperiment {
     private mutating func run(seed: UInt64) {
         let cluster = MembershipCluster(
             nodes, configuration: .lan, seed: seed, hasStreams: true)
-        var dice = SeededGenerator(seed: seed ^ 0x5eed)
+        var random = SeededGenerator(seed: seed ^ 0x5eed)
         cluster.startFormed()
         cluster.run(for: .seconds(5))
         for _ in 0..<crashes {
-            crash(Int.random(in: 0..<nodes, using: &dice), cluster)
-            cluster.run(for: .milliseconds(Int64.random(in: 2000...3000, using: &dice)))
+            crash(Int.random(in: 0..<nodes, using: &random), cluster)
+            cluster.run(for: .milliseconds(Int64.random(in: 2000...3000, using: &random)))
         }
     }
 
@@ -35,40 +35,40 @@ package struct CrashExperiment {
         let start = cluster.now
         var first: Int64?
         var dead: Int64?
-        var wrong = 0
-        var deaf = nodes - 1
+        var falseDeaths = 0
+        var uninformed = nodes - 1
         cluster.onChange = { [unowned cluster] _, event in
             guard event.member.id == MembershipCluster.id(victim) else {
-                if event.kind == .died { wrong += 1 }
+                if event.kind == .died { falseDeaths += 1 }
                 return
             }
             switch event.kind {
             case .suspected: first = first ?? cluster.now
             case .died:
                 dead = dead ?? cluster.now
-                deaf -= 1
+                uninformed -= 1
             default: break
             }
         }
         cluster.crash(victim)
-        let time = cluster.run(atMost: .seconds(180)) { deaf <= 0 }
-        falsePositives += wrong
+        let time = cluster.run(atMost: .seconds(180)) { uninformed <= 0 }
+        falsePositives += falseDeaths
         cluster.onChange = { _, _ in }
         if let first, let dead, let time {
             suspected.append(.nanoseconds(first - start))
             died.append(.nanoseconds(dead - start))
-            told.append(time)
+            disseminated.append(time)
         }
         cluster.start(victim, seeds: [(victim + 1) % nodes])
-        _ = cluster.run(atMost: .seconds(60)) { cluster.agree(Array(0..<nodes)) }
+        _ = cluster.run(atMost: .seconds(60)) { cluster.haveConverged(Array(0..<nodes)) }
     }
 
     /// Whether every crash was detected by all nodes.
-    package var isComplete: Bool { told.count == crashes }
+    package var isComplete: Bool { disseminated.count == crashes }
 
     /// The longest time until all nodes knew of a crash; nil if some crash was not detected by all
     /// nodes.
-    package var slowest: Duration? { isComplete ? Percentiles(told).largest : nil }
+    package var slowest: Duration? { isComplete ? Percentiles(disseminated).max : nil }
 
     /// Expected time to the first suspicion: e/(e − 1) intervals until some node probes the crashed
     /// one (SWIM), plus one interval for the probe to fail.
@@ -82,23 +82,24 @@ package struct CrashExperiment {
     /// prober is too loose to be useful.
     private var bound: Duration {
         let lan = GossipConfiguration.lan
-        let rounds = lan.transmissions(members: nodes) / lan.retransmitMultiplier * 4
-        return expectedFirst + lan.shortestSuspicion(members: nodes) + lan.gossipInterval * rounds
+        let rounds = lan.retransmitLimit(members: nodes) / lan.retransmitMultiplier * 4
+        return expectedFirst + lan.minSuspicionTimeout(members: nodes) + lan.gossipInterval * rounds
     }
 
     package func row() -> [String] {
         [
-            ["\(nodes)", "\(told.count)"], Percentiles(suspected).cells, Percentiles(died).cells,
-            Percentiles(told).cells,
+            ["\(nodes)", "\(disseminated.count)"], Percentiles(suspected).cells,
+            Percentiles(died).cells,
+            Percentiles(disseminated).cells,
             [expectedFirst.cell, bound.cell, "\(falsePositives)"],
         ].flatMap { $0 }
     }
 
     package static func table(_ experiments: [CrashExperiment]) -> String {
-        let head = [
+        let header = [
             "nodes", "crashes", "suspected p50", "p99", "max", "dead p50", "p99", "max",
             "all know p50", "p99", "max", "expected first", "expected last", "false positives",
         ]
-        return Columns.text([head] + experiments.map { $0.row() })
+        return TextTable.text([header] + experiments.map { $0.row() })
     }
 }

@@ -14,13 +14,13 @@ package enum HealingExperiment {
         cluster.delay = 100_000...20_000_000
         cluster.loss = 0.01
         cluster.startFormed()
-        cluster.keepEverybody()
+        cluster.retainAllMembers()
         cluster.run(for: .seconds(10))
-        var dice = SeededGenerator(seed: seed ^ 0x9a17)
-        let order = Array(0..<nodes).shuffled(using: &dice)
+        var random = SeededGenerator(seed: seed ^ 0x9a17)
+        let order = Array(0..<nodes).shuffled(using: &random)
         var groups = Array(repeating: 0, count: nodes)
         for index in order.prefix(nodes / 2) { groups[index] = 1 }
-        cluster.regroup(groups)
+        cluster.setPartitionGroups(groups)
         cluster.run(for: time)
         let halves = [0, 1].map { half in (0..<nodes).filter { groups[$0] == half } }
         // Each half must have declared the other dead, or the experiment tests nothing.
@@ -29,8 +29,8 @@ package enum HealingExperiment {
                 half.allSatisfy { cluster.nodes[$0]?.liveCount == half.count }
             })
         else { return nil }
-        cluster.regroup(Array(repeating: 0, count: nodes))
-        return cluster.run(atMost: .seconds(30)) { cluster.agree(Array(0..<nodes)) }
+        cluster.setPartitionGroups(Array(repeating: 0, count: nodes))
+        return cluster.run(atMost: .seconds(30)) { cluster.haveConverged(Array(0..<nodes)) }
     }
 
     /// Kills all nodes at once and restarts all but one with their persisted topology. Returns the
@@ -41,25 +41,25 @@ package enum HealingExperiment {
             nodes, configuration: .lan, seed: seed, hasStreams: false)
         cluster.loss = 0.02
         cluster.startFormed()
-        cluster.keepEverybody()
+        cluster.retainAllMembers()
         cluster.run(for: .seconds(5))
         // Long delays keep messages from the previous boot in flight after the restart.
         cluster.delay = 100_000...5_000_000_000
         cluster.run(for: .seconds(5))
         for index in 0..<nodes { cluster.crash(index) }
         cluster.delay = 100_000...20_000_000
-        var dice = SeededGenerator(seed: seed ^ 0x4e57)
-        let absent = Int.random(in: 0..<nodes, using: &dice)
+        var random = SeededGenerator(seed: seed ^ 0x4e57)
+        let absent = Int.random(in: 0..<nodes, using: &random)
         let present = (0..<nodes).filter { $0 != absent }
-        for index in present.shuffled(using: &dice) {
+        for index in present.shuffled(using: &random) {
             cluster.start(index, seeds: [], remembering: cluster.topology())
-            cluster.run(for: .milliseconds(Int64.random(in: 0...200, using: &dice)))
+            cluster.run(for: .milliseconds(Int64.random(in: 0...200, using: &random)))
         }
-        cluster.keepEverybody()
-        let time = cluster.run(atMost: .seconds(60)) { cluster.agree(present) }
+        cluster.retainAllMembers()
+        let time = cluster.run(atMost: .seconds(60)) { cluster.haveConverged(present) }
         cluster.run(for: .seconds(30))
         let isClean =
-            cluster.agree(present)
+            cluster.haveConverged(present)
             && present.allSatisfy { index in
                 cluster.nodes[index]?.members.allSatisfy {
                     $0.liveness != .alive || $0.bootEpoch == 2
@@ -76,17 +76,17 @@ package enum HealingExperiment {
             nodes, configuration: .lan, seed: seed, hasStreams: false)
         cluster.groups = (0..<nodes).map { $0 * 2 / nodes }
         for index in 0..<nodes { cluster.start(index, remembering: cluster.topology()) }
-        cluster.keepEverybody()
+        cluster.retainAllMembers()
         cluster.run(for: .seconds(120))
-        cluster.regroup(Array(repeating: 0, count: nodes))
-        return cluster.run(atMost: .seconds(30)) { cluster.agree(Array(0..<nodes)) }
+        cluster.setPartitionGroups(Array(repeating: 0, count: nodes))
+        return cluster.run(atMost: .seconds(30)) { cluster.haveConverged(Array(0..<nodes)) }
     }
 
     package static func summary(_ times: [Duration], failed: [UInt64]) -> String {
-        let head = ["seeds", "passed", "converged after p50", "p99", "max"]
+        let header = ["seeds", "passed", "converged after p50", "p99", "max"]
         let row = ["\(times.count + failed.count)", "\(times.count)"] + Percentiles(times).cells
         let seeds =
             failed.isEmpty ? "" : "failed: \(failed.map(String.init).joined(separator: " "))\n"
-        return Columns.text([head, row]) + seeds
+        return TextTable.text([header, row]) + seeds
     }
 }

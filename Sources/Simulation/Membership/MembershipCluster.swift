@@ -5,7 +5,7 @@ import GrepvineGossip
 /// machines on one thread, and is light enough for a thousand members.
 final class MembershipCluster {
     /// A timer or a message delivery in the simulated cluster.
-    enum Occurrence {
+    enum SimulatedEvent {
         case wake(node: Int, at: Int64)
         case datagram([UInt8], from: Int, to: Int)
         case stream([UInt8], from: Int, to: Int)
@@ -16,14 +16,14 @@ final class MembershipCluster {
     /// ones are dropped once the socket buffer is full.
     struct Stall {
         var outgoing: [(effect: GossipEffect, node: Int)] = []
-        var incoming: [Occurrence] = []
-        static let buffer = 256
+        var incoming: [SimulatedEvent] = []
+        static let maxBuffered = 256
     }
 
     let configuration: GossipConfiguration
     private(set) var now: Int64 = 1_000_000_000
     private(set) var nodes: [Membership?]
-    private(set) var lives: [UInt64]
+    private(set) var bootEpochs: [UInt64]
     /// Each node's side of the network partition. Messages are delivered only within a group.
     var groups: [Int]
     /// Probability that a datagram is dropped. `delay` is the range of latencies in nanoseconds.
@@ -36,23 +36,23 @@ final class MembershipCluster {
     private(set) var steps = 0
     private var stalls: [Int: Stall] = [:]
     private var wakes: [Int64]
-    private var queue = EventQueue<Occurrence>()
-    private var dice: SeededGenerator
+    private var queue = EventQueue<SimulatedEvent>()
+    private var random: SeededGenerator
     private let indices: [NodeID: Int]
 
     init(_ count: Int, configuration: GossipConfiguration, seed: UInt64, hasStreams: Bool = true) {
         self.configuration = configuration
         self.hasStreams = hasStreams
-        dice = SeededGenerator(seed: seed)
+        random = SeededGenerator(seed: seed)
         nodes = Array(repeating: nil, count: count)
-        lives = Array(repeating: 0, count: count)
+        bootEpochs = Array(repeating: 0, count: count)
         groups = Array(repeating: 0, count: count)
         wakes = Array(repeating: .max, count: count)
         indices = Dictionary(uniqueKeysWithValues: (0..<count).map { (Self.id($0), $0) })
     }
 
     static func id(_ index: Int) -> NodeID {
-        NodeID(high: Mix.fold(UInt64(index) &+ 1, 0x9e37_79b9_7f4a_7c15), low: UInt64(index))
+        NodeID(high: FastHash.fold(UInt64(index) &+ 1, 0x9e37_79b9_7f4a_7c15), low: UInt64(index))
     }
 
     static func address(_ index: Int) -> Address {
@@ -61,22 +61,24 @@ final class MembershipCluster {
 
     func index(of id: NodeID) -> Int? { indices[id] }
 
-    private func claim(_ index: Int, _ standing: Standing) -> Claim {
-        Claim(
+    private func membershipUpdate(_ index: Int, _ state: MemberState) -> MembershipUpdate {
+        MembershipUpdate(
             id: Self.id(index), name: "node-\(index)", address: Self.address(index),
-            standing: standing, profile: Profile(version: 1, metadata: Metadata()))
+            state: state,
+            versionedMetadata: VersionedMetadata(version: 1, metadata: MemberMetadata()))
     }
 
     /// Starts a node with these seeds and with the members that it persisted in a previous boot.
-    func start(_ index: Int, seeds: [Int] = [], remembering claims: [Claim] = []) {
-        lives[index] += 1
+    func start(_ index: Int, seeds: [Int] = [], remembering updates: [MembershipUpdate] = []) {
+        bootEpochs[index] += 1
         var node = Membership(
-            identity: Identity(id: Self.id(index), bootEpoch: lives[index]), name: "node-\(index)",
-            address: Self.address(index), cluster: "simulated", metadata: Metadata(),
-            configuration: configuration, seeds: seeds.map(Self.address), seed: dice.next())
-        node.remember(claims, now: instant)
+            identity: MemberIdentity(id: Self.id(index), bootEpoch: bootEpochs[index]),
+            name: "node-\(index)",
+            address: Self.address(index), cluster: "simulated", metadata: MemberMetadata(),
+            configuration: configuration, seeds: seeds.map(Self.address), seed: random.next())
+        node.restoreMembers(updates, now: instant)
         nodes[index] = node
-        act(index) { $0.start(now: $1, into: &$2) }
+        drive(index) { $0.start(now: $1, into: &$2) }
         guard hasStreams else { return }
         for other in nodes.indices where nodes[other] != nil && other != index {
             connect(index, other)
@@ -85,21 +87,23 @@ final class MembershipCluster {
 
     /// Starts all nodes with a complete member list, as in an established cluster.
     func startFormed() {
-        let claims = nodes.indices.map {
-            claim($0, Standing(bootEpoch: 1, incarnation: 0, liveness: .alive))
+        let updates = nodes.indices.map {
+            membershipUpdate($0, MemberState(bootEpoch: 1, incarnation: 0, liveness: .alive))
         }
-        for index in nodes.indices { start(index, remembering: claims) }
+        for index in nodes.indices { start(index, remembering: updates) }
     }
 
     /// Returns all members as a restarted node loads them from its topology: dead until they are
     /// heard from.
-    func topology() -> [Claim] {
-        nodes.indices.map { claim($0, Standing(bootEpoch: 0, incarnation: 0, liveness: .dead)) }
+    func topology() -> [MembershipUpdate] {
+        nodes.indices.map {
+            membershipUpdate($0, MemberState(bootEpoch: 0, incarnation: 0, liveness: .dead))
+        }
     }
 
-    func keepEverybody() {
+    func retainAllMembers() {
         let ids = nodes.indices.map(Self.id)
-        for index in nodes.indices { nodes[index]?.keep(ids) }
+        for index in nodes.indices { nodes[index]?.pin(ids) }
     }
 
     /// Kills a node, like `kill -9`.
@@ -116,12 +120,12 @@ final class MembershipCluster {
 
     func resume(_ index: Int) {
         guard let stall = stalls.removeValue(forKey: index) else { return }
-        for held in stall.outgoing { carry(held.effect, of: held.node) }
-        for occurrence in stall.incoming { happen(occurrence) }
+        for held in stall.outgoing { perform(held.effect, of: held.node) }
+        for event in stall.incoming { dispatch(event) }
     }
 
     /// Partitions or heals the network, and updates the TCP connections to match.
-    func regroup(_ groups: [Int]) {
+    func setPartitionGroups(_ groups: [Int]) {
         self.groups = groups
         guard hasStreams else { return }
         for one in nodes.indices {
@@ -145,10 +149,10 @@ extension MembershipCluster {
 
     /// Runs until the condition is true, checking it every 50 ms. Returns the elapsed time, or nil
     /// on timeout.
-    func run(atMost time: Duration, until holds: () -> Bool) -> Duration? {
+    func run(atMost time: Duration, until condition: () -> Bool) -> Duration? {
         let start = now
         let end = now + time.wholeNanoseconds
-        while !holds() {
+        while !condition() {
             guard now < end else { return nil }
             run(until: min(end, now + 50_000_000))
         }
@@ -156,28 +160,28 @@ extension MembershipCluster {
     }
 
     private func run(until end: Int64) {
-        while let next = queue.nextTime, next <= end, let (time, occurrence) = queue.next() {
+        while let next = queue.nextTime, next <= end, let (time, event) = queue.next() {
             now = max(now, time)
-            happen(occurrence)
+            dispatch(event)
         }
         now = max(now, end)
     }
 
     /// Returns whether these nodes have the same view, with as many live members as `indices` and
     /// no suspects.
-    func agree(_ indices: [Int]) -> Bool {
+    func haveConverged(_ indices: [Int]) -> Bool {
         indices.allSatisfy { index in
             nodes[index]?.liveCount == indices.count && nodes[index]?.suspectCount == 0
         } && Set(indices.map { nodes[$0]?.viewDigest }).count == 1
     }
 
-    func act(
+    func drive(
         _ index: Int, _ step: (inout Membership, Instant, inout [GossipEffect]) -> Void
     ) {
         var effects: [GossipEffect] = []
         guard nodes[index] != nil else { return }
         step(&nodes[index]!, instant, &effects)
-        for effect in effects { carry(effect, of: index) }
+        for effect in effects { perform(effect, of: index) }
         schedule(index)
     }
 
@@ -189,20 +193,20 @@ extension MembershipCluster {
         queue.add(.wake(node: index, at: time), at: time)
     }
 
-    private func happen(_ occurrence: Occurrence) {
+    private func dispatch(_ event: SimulatedEvent) {
         steps += 1
-        switch occurrence {
+        switch event {
         case .wake(let index, let time):
             guard wakes[index] == time else { return }
             wakes[index] = .max
-            act(index) { $0.wake(now: $1, into: &$2) }
+            drive(index) { $0.wake(now: $1, into: &$2) }
         case .datagram(let bytes, let source, let target):
-            guard groups[source] == groups[target], !isHeld(occurrence, target) else { return }
+            guard groups[source] == groups[target], !bufferIfStalled(event, target) else { return }
             let address = Self.address(source)
-            act(target) { $0.receive(bytes, from: address, now: $1, into: &$2) }
+            drive(target) { $0.receive(bytes, from: address, now: $1, into: &$2) }
         case .stream(let bytes, let source, let target):
-            guard groups[source] == groups[target], !isHeld(occurrence, target) else { return }
-            act(target) { node, now, effects in
+            guard groups[source] == groups[target], !bufferIfStalled(event, target) else { return }
+            drive(target) { node, now, effects in
                 precondition(
                     node.receive(
                         stream: bytes[...], from: Self.id(source), now: now, into: &effects))
@@ -210,15 +214,15 @@ extension MembershipCluster {
         }
     }
 
-    private func isHeld(_ occurrence: Occurrence, _ target: Int) -> Bool {
+    private func bufferIfStalled(_ event: SimulatedEvent, _ target: Int) -> Bool {
         guard stalls[target] != nil else { return false }
-        if stalls[target]!.incoming.count < Stall.buffer {
-            stalls[target]!.incoming.append(occurrence)
+        if stalls[target]!.incoming.count < Stall.maxBuffered {
+            stalls[target]!.incoming.append(event)
         }
         return true
     }
 
-    private func carry(_ effect: GossipEffect, of index: Int) {
+    private func perform(_ effect: GossipEffect, of index: Int) {
         if case .changed(let event) = effect { return onChange(index, event) }
         guard stalls[index] == nil else {
             stalls[index]!.outgoing.append((effect, index))
@@ -226,15 +230,15 @@ extension MembershipCluster {
         }
         switch effect {
         case .send(let bytes, let address):
-            guard loss == 0 || Double.random(in: 0..<1, using: &dice) >= loss else { return }
+            guard loss == 0 || Double.random(in: 0..<1, using: &random) >= loss else { return }
             let target = Int(address.port) - 7000
-            queue.add(.datagram(bytes, from: index, to: target), at: now + travel())
+            queue.add(.datagram(bytes, from: index, to: target), at: now + randomLatency())
         case .stream(let bytes, let peer):
             guard let target = indices[peer], groups[index] == groups[target] else { return }
-            queue.add(.stream(bytes, from: index, to: target), at: now + travel())
+            queue.add(.stream(bytes, from: index, to: target), at: now + randomLatency())
         default: break
         }
     }
 
-    private func travel() -> Int64 { Int64.random(in: delay, using: &dice) }
+    private func randomLatency() -> Int64 { Int64.random(in: delay, using: &random) }
 }

@@ -10,19 +10,20 @@ struct Percentiles {
 
     /// Returns the nearest-rank percentile for a quantile in (0, 1], or zero if there are no
     /// samples.
-    subscript(share: Double) -> Duration {
+    subscript(quantile: Double) -> Duration {
         guard !sorted.isEmpty else { return .zero }
-        return sorted[min(sorted.count - 1, Int((Double(sorted.count) * share).rounded(.up)) - 1)]
+        return sorted[
+            min(sorted.count - 1, Int((Double(sorted.count) * quantile).rounded(.up)) - 1)]
     }
 
-    var largest: Duration { sorted.last ?? .zero }
+    var max: Duration { sorted.last ?? .zero }
 
     var mean: Duration {
         sorted.isEmpty ? .zero : sorted.reduce(.zero, +) / sorted.count
     }
 
     /// The p50, p99 and maximum, formatted as table cells.
-    var cells: [String] { [self[0.5], self[0.99], largest].map(\.cell) }
+    var cells: [String] { [self[0.5], self[0.99], max].map(\.cell) }
 }
 
 extension Duration {
@@ -35,7 +36,7 @@ extension Duration {
 }
 
 /// Formats rows as a text table. The first column is left-aligned and the others are right-aligned.
-enum Columns {
+enum TextTable {
     static func text(_ rows: [[String]]) -> String {
         let widths = (rows.first ?? []).indices.map { column in
             rows.map { $0[column].count }.max() ?? 0

@@ -6,7 +6,7 @@ package struct TrafficExperiment {
     package let nodes: Int
     package private(set) var packets = 0.0
     package private(set) var bytes = 0.0
-    private var largestQueue = 0
+    private var maxQueueLength = 0
 
     package init(nodes: Int, seconds: Int, seed: UInt64) {
         self.nodes = nodes
@@ -16,10 +16,10 @@ package struct TrafficExperiment {
         let before = Self.total(cluster)
         cluster.run(for: .seconds(seconds))
         let after = Self.total(cluster)
-        let share = Double(nodes * seconds)
-        packets = Double(after.packets - before.packets) / share
-        bytes = Double(after.bytes - before.bytes) / share
-        largestQueue = cluster.nodes.map { $0?.queuedNews ?? 0 }.max() ?? 0
+        let nodeSeconds = Double(nodes * seconds)
+        packets = Double(after.packets - before.packets) / nodeSeconds
+        bytes = Double(after.bytes - before.bytes) / nodeSeconds
+        maxQueueLength = cluster.nodes.map { $0?.queuedUpdates ?? 0 }.max() ?? 0
     }
 
     private static func total(_ cluster: MembershipCluster) -> TrafficCount {
@@ -34,10 +34,10 @@ package struct TrafficExperiment {
         let rows = experiments.map { experiment in
             [
                 "\(experiment.nodes)", decimal(experiment.packets), decimal(experiment.bytes),
-                "\(experiment.largestQueue)",
+                "\(experiment.maxQueueLength)",
             ]
         }
-        return Columns.text([["nodes", "packets/s", "bytes/s", "queued updates"]] + rows)
+        return TextTable.text([["nodes", "packets/s", "bytes/s", "queued updates"]] + rows)
     }
 
     private static func decimal(_ number: Double) -> String {

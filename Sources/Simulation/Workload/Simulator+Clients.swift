@@ -5,30 +5,32 @@ import GrepvineEngine
 /// Simulated clients: sends their requests, handles responses and times them out.
 extension Simulator {
     func beginClients() {
-        areClientsOn = true
-        for client in clients { think(client.number) }
+        areClientsEnabled = true
+        for client in clients { scheduleNextCall(client.number) }
     }
 
-    private func think(_ client: Int) {
-        let pause = Int64.random(in: 0...plan.thought.wholeNanoseconds, using: &dice)
+    private func scheduleNextCall(_ client: Int) {
+        let pause = Int64.random(in: 0...plan.maxThinkTime.wholeNanoseconds, using: &random)
         queue.add(.client(client), at: now + pause)
     }
 
     func beginCall(of client: Int) {
-        guard areClientsOn, clients[client].calls.isEmpty else { return }
+        guard areClientsEnabled, clients[client].calls.isEmpty else { return }
         let live = machines.filter { $0.process != nil }
-        guard let machine = live.randomElement(using: &dice) else { return think(client) }
+        guard let machine = live.randomElement(using: &random) else {
+            return scheduleNextCall(client)
+        }
         if client >= plan.clients {
             beginLedgerCall(of: client, at: machine)
-        } else if Int.random(in: 0..<60, using: &dice) == 0 {
+        } else if Int.random(in: 0..<60, using: &random) == 0 {
             if greps.isMultiple(of: 2) {
                 grepAll(of: client, at: machine)
             } else {
-                grep(workload.query(&dice), of: client, at: machine)
+                grep(workload.query(&random), of: client, at: machine)
             }
         } else {
-            let first = workload.next(at: wall, &dice)
-            let count = Int.random(in: 0..<6, using: &dice) == 0 ? 4 : 1
+            let first = workload.next(at: wall, &random)
+            let count = Int.random(in: 0..<6, using: &random) == 0 ? 4 : 1
             pipeline(first, count, of: client, at: machine)
         }
     }
@@ -36,145 +38,152 @@ extension Simulator {
     /// Sends a pipeline of operations on one key over one connection. They must take effect in
     /// order.
     private func pipeline(
-        _ first: HistoryChecker.Operation, _ count: Int, of client: Int, at machine: Machine
+        _ first: HistoryChecker.Operation, _ count: Int, of client: Int,
+        at machine: SimulatedMachine
     ) {
         var number = call(first, of: client, at: machine)
-        for place in 1..<max(1, count) {
-            let next = workload.next(like: first, at: wall, &dice)
-            number = call(next, of: client, at: machine, after: number, behind: place)
+        for position in 1..<max(1, count) {
+            let next = workload.next(like: first, at: wall, &random)
+            number = call(next, of: client, at: machine, after: number, behind: position)
         }
     }
 
     /// Sends an operation and returns its call number in the `HistoryChecker`.
     @discardableResult
     func call(
-        _ operation: HistoryChecker.Operation, of client: Int, at machine: Machine,
-        after earlier: Int? = nil, behind place: Int = 0
+        _ operation: HistoryChecker.Operation, of client: Int, at machine: SimulatedMachine,
+        after earlier: Int? = nil, behind position: Int = 0
     ) -> Int {
-        let number = checker.begin(operation, at: timeOfMost, after: earlier)
-        note {
+        let number = checker.invoke(operation, at: expiryCheckTime, after: earlier)
+        log {
             "c\(client) \(calls.count) \(operation.verb) \(operation.key)"
                 + " \(operation.level.rawValue) at n\(machine.index)"
         }
-        let request = request(for: operation, above: checker.floor(of: number))
-        send(request, .key(number), of: client, at: machine, behind: place)
+        let request = request(for: operation, above: checker.committedVersion(of: number))
+        send(request, .key(number), of: client, at: machine, behind: position)
         return number
     }
 
     func grep(
-        _ query: GrepQuery, reading reads: [Key: Int] = [:], of client: Int, at machine: Machine
+        _ query: GrepQuery, reading reads: [Key: Int] = [:], of client: Int,
+        at machine: SimulatedMachine
     ) {
         greps += 1
-        note { "c\(client) \(calls.count) grep \(query.pattern) at n\(machine.index)" }
+        log { "c\(client) \(calls.count) grep \(query.pattern) at n\(machine.index)" }
         send(
-            .grep(query), .grep(Call.Grep(query: query, reads: reads)), of: client, at: machine)
+            .grep(query), .grep(ClientCall.Grep(query: query, reads: reads)), of: client,
+            at: machine)
     }
 
     /// Sends a grep that matches every line and passes each key's committed version as its minimum.
     /// The result for each key is checked like a read at ONE with that minimum version (R4, G4).
-    func grepAll(of client: Int, at machine: Machine) {
+    func grepAll(of client: Int, at machine: SimulatedMachine) {
         var query = GrepQuery("^")
         var reads: [Key: Int] = [:]
         for key in workload.keys {
-            let read = checker.begin(.init(.get, key, .one, namesVersion: true), at: timeOfMost)
-            let floor = checker.floor(of: read)
-            if floor > .zero { query.atLeast.append(.init(key, floor)) }
+            let read = checker.invoke(
+                .init(.get, key, .one, usesMinVersion: true), at: expiryCheckTime)
+            let minVersion = checker.committedVersion(of: read)
+            if minVersion > .zero { query.atLeast.append(.init(key, minVersion)) }
             reads[key] = read
         }
         grep(query, reading: reads, of: client, at: machine)
     }
 
     private func request(
-        for operation: HistoryChecker.Operation, above floor: Version
+        for operation: HistoryChecker.Operation, above minVersion: Version
     ) -> Request {
         let (key, level) = (operation.key, operation.level)
         return switch operation.kind {
-        case .get: .get(key, level, atLeast: operation.namesVersion ? floor : nil)
+        case .get: .get(key, level, atLeast: operation.usesMinVersion ? minVersion : nil)
         case .set(let value, let expiry):
             .set(key, value: value, .text, expiry.map(Expiration.at) ?? .never, level)
         case .delete: .delete(key, level)
         case .expire(let expiry): .expire(key, expiry.map(Expiration.at) ?? .never, level)
-        case .exchange(let value): .operate(key, Operation([Array("getset".utf8), value]))
+        case .exchange(let value): .atomic(key, AtomicCommand([Array("getset".utf8), value]))
         }
     }
 
     func send(
-        _ request: Request, _ purpose: Call.Purpose, of client: Int, at machine: Machine,
-        after delay: Duration = .zero, behind place: Int = 0
+        _ request: Request, _ purpose: ClientCall.Purpose, of client: Int,
+        at machine: SimulatedMachine,
+        after delay: Duration = .zero, behind position: Int = 0
     ) {
         send(
-            .request(request), purpose, of: client, at: machine, after: delay, behind: place)
+            .request(request), purpose, of: client, at: machine, after: delay, behind: position)
     }
 
     func send(
-        _ program: Program, _ purpose: Call.Purpose, of client: Int, at machine: Machine
+        _ transaction: Transaction, _ purpose: ClientCall.Purpose, of client: Int,
+        at machine: SimulatedMachine
     ) {
-        send(.program(program), purpose, of: client, at: machine)
+        send(.transaction(transaction), purpose, of: client, at: machine)
     }
 
     private func send(
-        _ question: Call.Question, _ purpose: Call.Purpose, of client: Int, at machine: Machine,
-        after delay: Duration = .zero, behind place: Int = 0
+        _ payload: ClientCall.Payload, _ purpose: ClientCall.Purpose, of client: Int,
+        at machine: SimulatedMachine,
+        after delay: Duration = .zero, behind position: Int = 0
     ) {
         let number = calls.count
         let start = now + delay.wholeNanoseconds
         calls.append(
-            Call(
-                client: client, machine: machine.index, life: machine.life, question: question,
-                purpose: purpose, losses: machines.map { checker.losses(of: $0.index) }))
+            ClientCall(
+                client: client, machine: machine.index, boot: machine.boot, payload: payload,
+                purpose: purpose, crashCounts: machines.map { checker.crashCount(of: $0.index) }))
         clients[client].calls.insert(number)
         // Pipelined requests arrive in the order in which they were sent.
-        let arrival = place == 0 ? start + travel() : start + 500_000 + Int64(place)
+        let arrival = position == 0 ? start + clientLatency() : start + 500_000 + Int64(position)
         queue.add(.request(machine: machine.index, operation: number), at: arrival)
-        let patience = plan.operationTimeout * 2 + .seconds(2)
-        queue.add(.patienceOver(number), at: start + patience.wholeNanoseconds)
+        let timeout = plan.operationTimeout * 2 + .seconds(2)
+        queue.add(.clientTimeout(number), at: start + timeout.wholeNanoseconds)
     }
 
     /// Returns a random one-way latency between a client and its node, in nanoseconds.
-    private func travel() -> Int64 { Int64.random(in: 20_000...500_000, using: &dice) }
+    private func clientLatency() -> Int64 { Int64.random(in: 20_000...500_000, using: &random) }
 
     func receive(request number: Int, at machine: Int) {
         let call = calls[number]
         guard !call.isOver else { return }
         let id = RequestID(session: clients[call.client].session, number: UInt64(number))
-        drive(machine, life: call.life) { node, moment in
-            switch call.question {
+        drive(machine, boot: call.boot) { node, moment in
+            switch call.payload {
             case .request(let request):
                 node.handle(.request(request, id, deadline: nil), at: moment)
-            case .program(let program): node.run(program, id)
+            case .transaction(let transaction): node.run(transaction, id)
             }
         }
     }
 
     /// Checks a write's acks at the moment when the node replies, then schedules delivery of the
     /// response.
-    func reply(_ response: Response, to id: RequestID, from machine: Machine) {
+    func reply(_ response: Response, to id: RequestID, from machine: SimulatedMachine) {
         let number = Int(id.number)
         if case .written(let receipt) = response, case .key = calls[number].purpose,
             let key = calls[number].request?.key
         {
             checkAcks(receipt, of: key, calls[number], number)
         }
-        queue.add(.response(number, response), at: now + travel())
+        queue.add(.response(number, response), at: now + clientLatency())
     }
 
-    func answered(_ number: Int, _ response: Response) {
+    func handleResponse(_ number: Int, _ response: Response) {
         guard !calls[number].isOver else { return }
         let call = calls[number]
         // The response is lost if the node has crashed, because the client's connection broke.
-        guard machines[call.machine].life == call.life, machines[call.machine].process != nil
+        guard machines[call.machine].boot == call.boot, machines[call.machine].process != nil
         else { return }
-        note { "c\(call.client) \(number) ← \(Self.summary(response))" }
+        log { "c\(call.client) \(number) ← \(Self.summary(response))" }
         switch call.purpose {
         case .key(let operation):
-            if tryAgain(after: response, number) { return }
-            checker.end(operation, outcome(response, of: call), at: wall)
-            if isFinal, case .entry(let entry) = response, let key = call.request?.key {
+            if retryIfIndefinite(after: response, number) { return }
+            checker.complete(operation, outcome(response, of: call), at: wall)
+            if isFinalPhase, case .entry(let entry) = response, let key = call.request?.key {
                 finalEntries[key] = .some(entry)
             }
             finish(number)
         case .grep: receive(response, of: number)
-        case .transfer, .look, .lease, .release, .add, .take, .rest:
+        case .transfer, .readLists, .lease, .release, .enqueue, .dequeue, .finalQueueRead:
             receiveLedger(response, number)
             finish(number)
         }
@@ -183,36 +192,36 @@ extension Simulator {
     /// Retries half of the writes with an unknown outcome on a random node, reusing their version.
     /// Some retries are so late that the key may have been deleted and its tombstone purged.
     /// Returns whether a retry was sent.
-    private func tryAgain(after response: Response, _ number: Int) -> Bool {
+    private func retryIfIndefinite(after response: Response, _ number: Int) -> Bool {
         let call = calls[number]
-        guard areClientsOn, !call.isRetry, clients[call.client].calls.count == 1,
+        guard areClientsEnabled, !call.isRetry, clients[call.client].calls.count == 1,
             case .failure(let failure) = response,
             !failure.isDefinite, let version = failure.version,
-            let request = call.request?.retried(version), Bool.random(using: &dice),
-            let machine = machines.filter({ $0.process != nil }).randomElement(using: &dice)
+            let request = call.request?.retried(version), Bool.random(using: &random),
+            let machine = machines.filter({ $0.process != nil }).randomElement(using: &random)
         else { return false }
-        note { "c\(call.client) \(calls.count) retries \(version) at n\(machine.index)" }
+        log { "c\(call.client) \(calls.count) retries \(version) at n\(machine.index)" }
         retries += 1
         calls[number].isOver = true
         clients[call.client].calls.remove(number)
-        let isLate = Int.random(in: 0..<4, using: &dice) == 0
-        let delay = Int64.random(in: 0...(isLate ? 6_000 : 0), using: &dice)
+        let isLate = Int.random(in: 0..<4, using: &random) == 0
+        let delay = Int64.random(in: 0...(isLate ? 6_000 : 0), using: &random)
         send(
             request, call.purpose, of: call.client, at: machine, after: .milliseconds(delay))
         calls[calls.count - 1].isRetry = true
         return true
     }
 
-    private func outcome(_ response: Response, of call: Call) -> HistoryChecker.Outcome {
+    private func outcome(_ response: Response, of call: ClientCall) -> HistoryChecker.Outcome {
         switch response {
         // A failed retry proves nothing, because the first attempt may have been applied.
-        case .failure where call.isRetry: .lost
+        case .failure where call.isRetry: .noReply
         case .entry(let entry): .entry(entry)
         case .written(let receipt): .written(receipt)
-        case .operated(.bytes(let bytes), let version): .exchanged(bytes, version)
-        case .operated(_, let version): .exchanged(nil, version)
+        case .atomic(.bytes(let bytes), let version): .exchanged(bytes, version)
+        case .atomic(_, let version): .exchanged(nil, version)
         case .failure(let failure): .failed(failure)
-        default: .lost
+        default: .noReply
         }
     }
 
@@ -220,21 +229,22 @@ extension Simulator {
         calls[number].isOver = true
         let client = calls[number].client
         guard clients[client].calls.remove(number) != nil else { return }
-        if areClientsOn, clients[client].calls.isEmpty { think(client) }
+        if areClientsEnabled, clients[client].calls.isEmpty { scheduleNextCall(client) }
     }
 
     /// Abandons a call after a timeout or a crash. Its outcome is unknown.
-    func giveUp(_ number: Int) {
+    func abandonCall(_ number: Int) {
         guard !calls[number].isOver else { return }
         let call = calls[number]
         if case .key(let operation) = call.purpose {
-            checker.end(operation, .lost, at: wall)
+            checker.complete(operation, .noReply, at: wall)
         } else {
             let session = clients[call.client].session
             queue.add(
-                .departure(machine: call.machine, life: call.life, session: session), at: now)
+                .clientDisconnect(machine: call.machine, boot: call.boot, session: session), at: now
+            )
         }
-        note { "c\(call.client) \(number) abandoned" }
+        log { "c\(call.client) \(number) abandoned" }
         finish(number)
     }
 
@@ -242,7 +252,7 @@ extension Simulator {
     func failCalls(at machine: Int) {
         for client in clients.indices {
             for number in clients[client].calls.sorted() where calls[number].machine == machine {
-                giveUp(number)
+                abandonCall(number)
             }
         }
     }
@@ -252,10 +262,11 @@ extension Simulator {
         case .entry(let entry?):
             "\(entry.version) \(String(decoding: entry.value.prefix { $0 != 10 }, as: UTF8.self))"
         case .entry(nil): "not found"
-        case .operated(let reply, let version): "exchanged \(reply) \(version)"
+        case .atomic(let reply, let version): "exchanged \(reply) \(version)"
         case .written(let receipt): "written \(receipt.version) \(receipt.acks)/\(receipt.owners)"
         case .failure(let failure): "\(failure.isDefinite ? "definite" : "indefinite") \(failure)"
-        case .hits(let batch): "\(batch.hits.count) hits\(batch.summary == nil ? "" : ", last batch")"
+        case .hits(let batch):
+            "\(batch.hits.count) hits\(batch.summary == nil ? "" : ", last batch")"
         default: "other response"
         }
     }
@@ -267,23 +278,25 @@ extension Simulator {
         guard case .grep(var grep) = calls[number].purpose else { return }
         guard case .hits(let batch) = response else { return finish(number) }
         if let last = grep.hits.last, let next = batch.hits.first, next.key <= last.key {
-            complaints.append("grep \(number): hits out of order, \(next.key) after \(last.key) (G1)")
+            violations.append(
+                "grep \(number): hits out of order, \(next.key) after \(last.key) (G1)")
         }
         for (left, right) in zip(batch.hits, batch.hits.dropFirst()) where right.key <= left.key {
-            complaints.append("grep \(number): hits out of order, \(right.key) after \(left.key) (G1)")
+            violations.append(
+                "grep \(number): hits out of order, \(right.key) after \(left.key) (G1)")
         }
         checkOrigin(of: batch.hits, number)
         grep.hits += batch.hits
         grep.summary = batch.summary
         calls[number].purpose = .grep(grep)
         if let summary = batch.summary {
-            if isFinal { judge(grep, summary) }
+            if isFinalPhase { checkFinalGrep(grep, summary) }
             checkReads(grep, summary)
             return finish(number)
         }
-        calls[number].question = .request(.grepNext(stream: batch.stream))
+        calls[number].payload = .request(.grepNext(stream: batch.stream))
         queue.add(
-            .request(machine: calls[number].machine, operation: number), at: now + travel())
+            .request(machine: calls[number].machine, operation: number), at: now + clientLatency())
     }
 }
 
@@ -303,7 +316,7 @@ extension Request {
     var key: Key? {
         switch self {
         case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
-            .expire(let key, _, _), .operate(let key, _), .explain(let key):
+            .expire(let key, _, _), .atomic(let key, _), .explain(let key):
             key
         default: nil
         }

@@ -8,16 +8,16 @@ package enum Base64 {
 
     /// Decodes Base64 text; the caller must check and strip the padding. Returns nil for invalid or
     /// non-canonical input, so no two texts decode to the same bytes.
-    package static func decoded(_ letters: some Sequence<UInt8>) -> [UInt8]? {
-        decoded(letters, in: .standard)
+    package static func decoded(_ characters: some Sequence<UInt8>) -> [UInt8]? {
+        decoded(characters, in: .standard)
     }
 
     /// The 64 characters of a Base64 variant. Variants differ only in the last two.
     struct Alphabet {
-        fileprivate let letters: [UInt8]
+        fileprivate let characters: [UInt8]
 
         private init(_ last: String) {
-            letters = Array(
+            characters = Array(
                 "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789\(last)".utf8)
         }
 
@@ -34,18 +34,18 @@ package enum Base64 {
             count += 8
             while count >= 6 {
                 count -= 6
-                bytes.append(alphabet.letters[bits >> count & 63])
+                bytes.append(alphabet.characters[bits >> count & 63])
             }
         }
-        if count > 0 { bytes.append(alphabet.letters[bits << (6 - count) & 63]) }
+        if count > 0 { bytes.append(alphabet.characters[bits << (6 - count) & 63]) }
     }
 
-    static func decoded(_ letters: some Sequence<UInt8>, in alphabet: Alphabet) -> [UInt8]? {
+    static func decoded(_ characters: some Sequence<UInt8>, in alphabet: Alphabet) -> [UInt8]? {
         var bytes: [UInt8] = []
         var bits = 0
         var count = 0
-        for letter in letters {
-            guard let value = alphabet.letters.firstIndex(of: letter) else { return nil }
+        for character in characters {
+            guard let value = alphabet.characters.firstIndex(of: character) else { return nil }
             bits = (bits << 6 | value) & 0xffff
             count += 6
             if count >= 8 {

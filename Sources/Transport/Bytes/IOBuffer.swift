@@ -49,8 +49,8 @@ package struct IOBuffer: ~Copyable {
     }
 
     /// Frees the allocation if the buffer is empty and its capacity exceeds `retained` bytes.
-    package mutating func shrink(keeping kept: Int = 0) {
-        guard isEmpty, capacity > kept else { return }
+    package mutating func shrink(keeping retained: Int = 0) {
+        guard isEmpty, capacity > retained else { return }
         base?.deallocate()
         base = nil
         (head, tail, capacity) = (0, 0, 0)
@@ -59,7 +59,7 @@ package struct IOBuffer: ~Copyable {
     /// Ensures that `amount` more bytes can be appended without moving or reallocating the
     /// contents.
     package mutating func reserve(_ amount: Int) {
-        if capacity - tail < amount { makeRoom(amount) }
+        if capacity - tail < amount { compactOrGrow(amount) }
     }
 
     /// Returns at least `amount` writable bytes at the tail. Call `commit` with the number of bytes
@@ -71,7 +71,9 @@ package struct IOBuffer: ~Copyable {
     }
 
     package mutating func commit(_ amount: Int) {
-        precondition(amount >= 0 && amount <= capacity - tail, "cannot commit \(amount) bytes: outside the prepared space")
+        precondition(
+            amount >= 0 && amount <= capacity - tail,
+            "cannot commit \(amount) bytes: outside the prepared space")
         tail += amount
     }
 
@@ -97,10 +99,10 @@ package struct IOBuffer: ~Copyable {
 
     /// Inserts `bytes` in front of the readable bytes.
     package mutating func prepend(_ bytes: [UInt8]) {
-        var whole = IOBuffer(capacity: bytes.count + count)
-        whole.append(bytes)
-        whole.append(UnsafeRawBufferPointer(readable))
-        self = whole
+        var combined = IOBuffer(capacity: bytes.count + count)
+        combined.append(bytes)
+        combined.append(UnsafeRawBufferPointer(readable))
+        self = combined
     }
 
     package mutating func append(_ byte: UInt8) {
@@ -125,7 +127,7 @@ package struct IOBuffer: ~Copyable {
     /// Frees `amount` bytes at the tail. Moves the unread bytes to the front if at least half of
     /// the allocation is consumed and that suffices; otherwise at least doubles the allocation.
     /// Either way each byte is moved an amortised O(1) times.
-    private mutating func makeRoom(_ amount: Int) {
+    private mutating func compactOrGrow(_ amount: Int) {
         let live = count
         if let base, head >= capacity / 2, capacity - live >= amount {
             base.copyMemory(from: base + head, byteCount: live)

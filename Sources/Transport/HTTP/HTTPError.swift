@@ -13,14 +13,16 @@ package struct HTTPError: Error, Hashable, Sendable {
 /// Size limits for an HTTP request.
 package struct HTTPLimits: Hashable, Sendable {
     /// The maximum combined size of the request line and headers, in bytes.
-    package var head: Int
-    package var headers: Int
+    package var maxHeadSize: Int
+    package var maxHeaderCount: Int
     /// The maximum size of the request body, in bytes.
-    package var body: Int
+    package var maxBodySize: Int
 
-    package init(head: Int = 16 << 10, headers: Int = 100, body: Int = 64 << 20) {
-        self.head = head
-        self.headers = headers
-        self.body = body
+    package init(
+        maxHeadSize: Int = 16 << 10, maxHeaderCount: Int = 100, maxBodySize: Int = 64 << 20
+    ) {
+        self.maxHeadSize = maxHeadSize
+        self.maxHeaderCount = maxHeaderCount
+        self.maxBodySize = maxBodySize
     }
 }

@@ -24,7 +24,7 @@ package struct HTTPRequest: Hashable, Sendable {
     package let keepsAlive: Bool
     /// Whether the client uses HTTP/1.1 and therefore accepts a response with chunked transfer
     /// encoding.
-    package let takesChunks: Bool
+    package let acceptsChunkedEncoding: Bool
     /// The byte range of the body within the decoder's input.
     package let body: Range<Int>
 
@@ -39,7 +39,7 @@ package struct HTTPRequest: Hashable, Sendable {
 
     /// The percent-decoded path segments; `/v1/keys/a%2Fb` has three. Nil if an escape is
     /// malformed.
-    package var pathParts: [[UInt8]]? {
+    package var pathSegments: [[UInt8]]? {
         var parts: [[UInt8]] = []
         for part in path.utf8.dropFirst().split(
             separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)

@@ -1,5 +1,5 @@
 /// The result of trying to decode one HTTP request.
-package enum HTTPRequestOutcome: Hashable, Sendable {
+package enum HTTPDecodeResult: Hashable, Sendable {
     /// The request is incomplete; retry when the input has at least `total` bytes. If
     /// `sendContinue` is true, the client is waiting for `100 Continue` before it sends the body:
     /// call `appendHTTPContinue` once per request.
@@ -18,26 +18,27 @@ package struct HTTPRequestDecoder: Sendable {
 
     /// Decodes the request at the start of `bytes`. The decoder is stateless: after `needMore`,
     /// call again with the same bytes plus the new input.
-    package func decode(_ bytes: UnsafeRawBufferPointer) -> HTTPRequestOutcome {
+    package func decode(_ bytes: UnsafeRawBufferPointer) -> HTTPDecodeResult {
         do {
             guard let end = try headEnd(bytes) else {
                 return .needMore(total: bytes.count + 1, sendContinue: false)
             }
-            var lines = HTTPLines(bytes: UnsafeRawBufferPointer(rebasing: bytes[..<(end - 2)]))
+            var lines = HTTPLineIterator(
+                bytes: UnsafeRawBufferPointer(rebasing: bytes[..<(end - 2)]))
             let start = try HTTPRequestLine(lines.next() ?? "")
-            var fields = HTTPFields()
+            var fields = HTTPHeaderFields()
             while let line = lines.next() {
-                try fields.add(line, limit: limits.headers)
+                try fields.add(line, limit: limits.maxHeaderCount)
             }
-            let count = try fields.bodyLength(isCurrent: start.isCurrent, limit: limits.body)
+            let count = try fields.bodyLength(isHTTP11: start.isHTTP11, limit: limits.maxBodySize)
             guard bytes.count >= end + count else {
                 return .needMore(total: end + count, sendContinue: fields.expectsContinue)
             }
             return .request(
                 HTTPRequest(
                     method: start.method, path: start.path, query: start.query,
-                    headers: fields.headers, keepsAlive: fields.keepsAlive(start.isCurrent),
-                    takesChunks: start.isCurrent, body: end..<end + count))
+                    headers: fields.headers, keepsAlive: fields.keepsAlive(start.isHTTP11),
+                    acceptsChunkedEncoding: start.isHTTP11, body: end..<end + count))
         } catch {
             return .invalid(error)
         }
@@ -48,7 +49,7 @@ package struct HTTPRequestDecoder: Sendable {
     private func headEnd(_ bytes: UnsafeRawBufferPointer) throws(HTTPError) -> Int? {
         var index = 0
         var lineStart = 0
-        let bound = min(bytes.count, limits.head)
+        let bound = min(bytes.count, limits.maxHeadSize)
         while index < bound {
             let byte = bytes[index]
             if byte == 0x0d {
@@ -66,8 +67,9 @@ package struct HTTPRequestDecoder: Sendable {
             }
             index += 1
         }
-        guard bytes.count < limits.head else {
-            throw HTTPError(431, "request line and headers exceed the limit of \(limits.head) bytes")
+        guard bytes.count < limits.maxHeadSize else {
+            throw HTTPError(
+                431, "request line and headers exceed the limit of \(limits.maxHeadSize) bytes")
         }
         return nil
     }
@@ -75,7 +77,7 @@ package struct HTTPRequestDecoder: Sendable {
 
 /// Iterates over the request line and header lines as text. The input must already be validated:
 /// every line ends in CRLF and contains no ASCII control character other than tab.
-private struct HTTPLines {
+private struct HTTPLineIterator {
     let bytes: UnsafeRawBufferPointer
     private var offset = 0
 

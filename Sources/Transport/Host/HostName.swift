@@ -7,7 +7,7 @@
 /// This machine's host name, and node names derived from it.
 package enum HostName {
     /// The host name up to the first dot, or `localhost` if the system reports none.
-    package static var own: String {
+    package static var current: String {
         var buffer = [CChar](repeating: 0, count: 256)
         guard gethostname(&buffer, buffer.count - 1) == 0 else { return "localhost" }
         let bytes = buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }

@@ -13,7 +13,7 @@ package final class WorkerThread: @unchecked Sendable {
     private var thread = pthread_t()
 
     /// The thread name and closure, boxed to pass through `pthread_create`.
-    private final class Start {
+    private final class StartArguments {
         let name: String
         let body: @Sendable () -> Void
 
@@ -24,7 +24,7 @@ package final class WorkerThread: @unchecked Sendable {
     }
 
     package init(_ name: String, body: @escaping @Sendable () -> Void) {
-        let code = Self.create(&thread, Start(name, body))
+        let code = Self.create(&thread, StartArguments(name, body))
         precondition(code == 0, "pthread_create: error \(code)")
     }
 
@@ -32,17 +32,17 @@ package final class WorkerThread: @unchecked Sendable {
     /// cannot create a thread.
     package static func detach(_ name: String, body: @escaping @Sendable () -> Void) -> Bool {
         var thread = pthread_t()
-        guard create(&thread, Start(name, body)) == 0 else { return false }
+        guard create(&thread, StartArguments(name, body)) == 0 else { return false }
         pthread_detach(thread)
         return true
     }
 
-    private static func create(_ thread: inout pthread_t, _ start: Start) -> Int32 {
+    private static func create(_ thread: inout pthread_t, _ start: StartArguments) -> Int32 {
         let argument = Unmanaged.passRetained(start)
         let code = pthread_create(
             &thread, nil,
             { argument in
-                let start = Unmanaged<Start>.fromOpaque(argument!).takeRetainedValue()
+                let start = Unmanaged<StartArguments>.fromOpaque(argument!).takeRetainedValue()
                 grepvine_name_thread(String(start.name.prefix(15)))
                 start.body()
                 return nil

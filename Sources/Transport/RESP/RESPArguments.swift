@@ -1,5 +1,5 @@
 /// The location of one argument: its byte offset from the start of the command, and its length.
-package struct RESPPlace: Sendable {
+package struct RESPArgumentRange: Sendable {
     let offset: UInt32
     let count: UInt32
 }
@@ -8,25 +8,27 @@ package struct RESPPlace: Sendable {
 /// buffer and are valid until the buffer or the decoder changes.
 package struct RESPArguments: RandomAccessCollection {
     private let start: UnsafeRawPointer
-    private let places: UnsafeBufferPointer<RESPPlace>
+    private let ranges: UnsafeBufferPointer<RESPArgumentRange>
 
     /// Creates a view of the command whose bytes begin at `start`.
-    package init(of start: UnsafeRawPointer, _ places: UnsafeBufferPointer<RESPPlace>) {
+    package init(of start: UnsafeRawPointer, _ ranges: UnsafeBufferPointer<RESPArgumentRange>) {
         self.start = start
-        self.places = places
+        self.ranges = ranges
     }
 
     package var startIndex: Int { 0 }
 
-    package var endIndex: Int { places.count }
+    package var endIndex: Int { ranges.count }
 
     package subscript(index: Int) -> UnsafeRawBufferPointer {
-        precondition(index >= 0 && index < places.count, "argument index \(index) is out of range, the count is \(places.count)")
-        let place = places[index]
-        return UnsafeRawBufferPointer(start: start + Int(place.offset), count: Int(place.count))
+        precondition(
+            index >= 0 && index < ranges.count,
+            "argument index \(index) is out of range, the count is \(ranges.count)")
+        let range = ranges[index]
+        return UnsafeRawBufferPointer(start: start + Int(range.offset), count: Int(range.count))
     }
 
     /// A copy of the argument ranges, for resuming the command later, when its bytes may have
     /// moved.
-    package var saved: [RESPPlace] { Array(places) }
+    package var savedRanges: [RESPArgumentRange] { Array(ranges) }
 }

@@ -1,26 +1,29 @@
 /// Size limits for a RESP command. Declared lengths are checked before the data is buffered.
 package struct RESPLimits: Hashable, Sendable {
-    package var arguments: Int
+    package var maxArguments: Int
     /// The maximum size of one argument, in bytes.
-    package var bulk: Int
+    package var maxBulkLength: Int
     /// The maximum size of an entire command, in bytes.
-    package var command: Int
+    package var maxCommandLength: Int
     /// The maximum size of an inline command (a plain text line without length prefixes), in bytes.
-    package var inline: Int
+    package var maxInlineLength: Int
 
     /// Redis's default limit on a bulk string (512 MiB). A larger declared length is a protocol
     /// error rather than an oversized command.
-    static let longestBulk = 512 << 20
+    static let protocolMaxBulkLength = 512 << 20
 
     package init(
-        arguments: Int = 1 << 22, bulk: Int = 64 << 20, command: Int = 128 << 20,
-        inline: Int = 64 << 10
+        maxArguments: Int = 1 << 22, maxBulkLength: Int = 64 << 20,
+        maxCommandLength: Int = 128 << 20,
+        maxInlineLength: Int = 64 << 10
     ) {
-        precondition(command <= Int(UInt32.max), "command limit of \(command) bytes does not fit in 32 bits")
-        self.arguments = arguments
-        self.bulk = bulk
-        self.command = command
-        self.inline = inline
+        precondition(
+            maxCommandLength <= Int(UInt32.max),
+            "command limit of \(maxCommandLength) bytes does not fit in 32 bits")
+        self.maxArguments = maxArguments
+        self.maxBulkLength = maxBulkLength
+        self.maxCommandLength = maxCommandLength
+        self.maxInlineLength = maxInlineLength
     }
 }
 
@@ -36,18 +39,18 @@ package struct RESPCommand {
 }
 
 /// The result of trying to decode one RESP command.
-package enum RESPCommandOutcome {
+package enum RESPCommandDecodeResult {
     case command(RESPCommand)
     /// The command is incomplete; retry when at least this many of its bytes are available.
     case needMore(Int)
     /// The command's declared lengths exceed a limit. The caller replies with an error and discards
     /// the command with `skip(over:)` before decoding the next one.
-    case refused(RESPRefusal)
+    case tooLarge(RESPLimitViolation)
     case invalid(RESPProtocolError)
 }
 
 /// The size limit that a RESP command exceeded.
-package enum RESPRefusal: Hashable, Sendable {
+package enum RESPLimitViolation: Hashable, Sendable {
     /// One argument is too large; the payload is its declared size in bytes.
     case argument(Int)
     /// The command in total is larger than `limit` bytes.
@@ -63,7 +66,7 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     private static let initialCapacity = 64
 
     package let limits: RESPLimits
-    private var table: UnsafeMutablePointer<RESPPlace>
+    private var table: UnsafeMutablePointer<RESPArgumentRange>
     private var capacity = initialCapacity
     /// `first` is the table index of the current command's first argument; `used` is the next free
     /// index.
@@ -71,12 +74,12 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     private var used = 0
     /// The number of arguments of the current command still to be parsed; -1 until its array header
     /// is read.
-    private var missing = -1
+    private var remainingArguments = -1
     /// The offset of the first unparsed byte within the current command.
     private var position = 0
     /// Whether an oversized command is still being discarded. While true, `position` is the number
     /// of bytes to skip before that command's next argument.
-    package private(set) var isPassing = false
+    package private(set) var isSkipping = false
 
     package init(limits: RESPLimits = RESPLimits()) {
         self.limits = limits
@@ -92,18 +95,18 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     /// batch ahead of executing it.
     package mutating func next(
         _ bytes: UnsafeMutableRawBufferPointer, keepingEarlier: Bool = false
-    ) -> RESPCommandOutcome {
-        if !keepingEarlier, first > 0 { forgetEarlier() }
+    ) -> RESPCommandDecodeResult {
+        if !keepingEarlier, first > 0 { dropFinishedCommands() }
         guard bytes.count > position, let start = bytes.baseAddress else {
             return .needMore(position + 1)
         }
         let base = start.assumingMemoryBound(to: UInt8.self)
-        if missing < 0 {
+        if remainingArguments < 0 {
             guard base[0] == UInt8(ascii: "*") else { return inlineCommand(base, bytes.count) }
             switch RESPLength.parse(base, from: 1, to: bytes.count) {
             case .incomplete: return .needMore(bytes.count + 1)
-            case .length(let count, let next) where count <= limits.arguments:
-                missing = max(count, 0)
+            case .length(let count, let next) where count <= limits.maxArguments:
+                remainingArguments = max(count, 0)
                 position = next
             default: return .invalid(.invalidMultibulkLength)
             }
@@ -126,14 +129,14 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
 
     /// Discards all parser state, including a partially parsed or partially skipped command. The
     /// caller must supply that command's bytes again.
-    package mutating func restart() {
-        (first, used, missing, position, isPassing) = (0, 0, -1, 0, false)
+    package mutating func reset() {
+        (first, used, remainingArguments, position, isSkipping) = (0, 0, -1, 0, false)
     }
 
     /// Frees an argument table that has grown for a command with many arguments. Call when the
     /// connection is idle.
     package mutating func shrink() {
-        guard missing < 0, capacity > Self.initialCapacity else { return }
+        guard remainingArguments < 0, capacity > Self.initialCapacity else { return }
         (first, used, capacity) = (0, 0, Self.initialCapacity)
         table.deallocate()
         table = .allocate(capacity: capacity)
@@ -146,9 +149,9 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
 extension RESPCommandDecoder {
     private mutating func arguments(
         _ base: UnsafeMutablePointer<UInt8>, _ end: Int
-    ) -> RESPCommandOutcome {
+    ) -> RESPCommandDecodeResult {
         var offset = position
-        while missing > 0 {
+        while remainingArguments > 0 {
             guard offset < end else { return wait(at: offset, for: offset + 1) }
             guard base[offset] == UInt8(ascii: "$") else {
                 return .invalid(.expectedBulk(got: base[offset]))
@@ -156,74 +159,77 @@ extension RESPCommandDecoder {
             guard
                 case .length(let count, let start) = RESPLength.parse(
                     base, from: offset &+ 1, to: end)
-            else { return lengthFault(base, offset, end) }
+            else { return handleUnparsedLength(base, offset, end) }
             let next = start &+ count &+ 2
-            guard count >= 0, count <= limits.bulk, next <= limits.command else {
-                return refuse(argument: count, end: next)
+            guard count >= 0, count <= limits.maxBulkLength, next <= limits.maxCommandLength else {
+                return reject(argument: count, end: next)
             }
             guard next <= end else { return wait(at: offset, for: next) }
             guard base[next &- 2] == UInt8(ascii: "\r"), base[next &- 1] == UInt8(ascii: "\n")
             else { return .invalid(.missingTerminator) }
             append(offset: start, count: count)
-            missing &-= 1
+            remainingArguments &-= 1
             offset = next
         }
         return .command(finish(base, length: offset))
     }
 
-    private mutating func lengthFault(
+    private mutating func handleUnparsedLength(
         _ base: UnsafeMutablePointer<UInt8>, _ offset: Int, _ end: Int
-    ) -> RESPCommandOutcome {
+    ) -> RESPCommandDecodeResult {
         if case .incomplete = RESPLength.parse(base, from: offset + 1, to: end) {
             return wait(at: offset, for: end + 1)
         }
         return .invalid(.invalidBulkLength)
     }
 
-    private mutating func refuse(argument count: Int, end: Int) -> RESPCommandOutcome {
-        guard count >= 0, count <= RESPLimits.longestBulk else {
+    private mutating func reject(argument count: Int, end: Int) -> RESPCommandDecodeResult {
+        guard count >= 0, count <= RESPLimits.protocolMaxBulkLength else {
             return .invalid(.invalidBulkLength)
         }
         used = first
-        missing -= 1
+        remainingArguments -= 1
         position = end
-        isPassing = true
-        return .refused(
-            count > limits.bulk ? .argument(count) : .command(limit: limits.command))
+        isSkipping = true
+        return .tooLarge(
+            count > limits.maxBulkLength
+                ? .argument(count) : .command(limit: limits.maxCommandLength))
     }
 
     /// Returns how many leading bytes belong to the oversized command; the caller consumes them.
     /// The command has been fully skipped once `isSkipping` is false; until then, call again with
     /// more input.
-    package mutating func pass(
+    package mutating func skip(
         over bytes: UnsafeMutableRawBufferPointer
     ) throws(RESPProtocolError) -> Int {
-        var done = 0
-        while isPassing {
-            let step = min(position, bytes.count - done)
-            done += step
+        var skipped = 0
+        while isSkipping {
+            let step = min(position, bytes.count - skipped)
+            skipped += step
             position -= step
             guard position == 0 else { break }
-            guard missing > 0 else {
-                missing = -1
-                isPassing = false
+            guard remainingArguments > 0 else {
+                remainingArguments = -1
+                isSkipping = false
                 break
             }
-            guard done < bytes.count, let start = bytes.baseAddress else { break }
-            guard bytes[done] == UInt8(ascii: "$") else { throw .expectedBulk(got: bytes[done]) }
+            guard skipped < bytes.count, let start = bytes.baseAddress else { break }
+            guard bytes[skipped] == UInt8(ascii: "$") else {
+                throw .expectedBulk(got: bytes[skipped])
+            }
             let base = start.assumingMemoryBound(to: UInt8.self)
-            switch RESPLength.parse(base, from: done + 1, to: bytes.count) {
-            case .incomplete: return done
-            case .length(let count, let next) where 0...RESPLimits.longestBulk ~= count:
-                position = next - done + count + 2
-                missing -= 1
+            switch RESPLength.parse(base, from: skipped + 1, to: bytes.count) {
+            case .incomplete: return skipped
+            case .length(let count, let next) where 0...RESPLimits.protocolMaxBulkLength ~= count:
+                position = next - skipped + count + 2
+                remainingArguments -= 1
             default: throw .invalidBulkLength
             }
         }
-        return done
+        return skipped
     }
 
-    private mutating func wait(at offset: Int, for total: Int) -> RESPCommandOutcome {
+    private mutating func wait(at offset: Int, for total: Int) -> RESPCommandDecodeResult {
         position = offset
         return .needMore(total)
     }
@@ -233,26 +239,26 @@ extension RESPCommandDecoder {
     ) -> RESPCommand {
         let command = RESPCommand(base: base, first: first, count: used - first, length: length)
         first = used
-        missing = -1
+        remainingArguments = -1
         position = 0
         return command
     }
 
     private mutating func inlineCommand(
         _ base: UnsafeMutablePointer<UInt8>, _ end: Int
-    ) -> RESPCommandOutcome {
-        let bound = min(end, limits.inline)
+    ) -> RESPCommandDecodeResult {
+        let bound = min(end, limits.maxInlineLength)
         while position < bound, base[position] != UInt8(ascii: "\n") { position += 1 }
         guard position < bound else {
-            return end >= limits.inline ? .invalid(.inlineTooLong) : .needMore(end + 1)
+            return end >= limits.maxInlineLength ? .invalid(.inlineTooLong) : .needMore(end + 1)
         }
         let length = position + 1
         let line =
             position > 0 && base[position - 1] == UInt8(ascii: "\r") ? position - 1 : position
-        var words = RESPInlineWords(bytes: base, end: line)
+        var tokenizer = RESPInlineTokenizer(bytes: base, end: line)
         while true {
-            switch words.next() {
-            case .word(let offset, let count): append(offset: offset, count: count)
+            switch tokenizer.next() {
+            case .argument(let offset, let count): append(offset: offset, count: count)
             case .end: return .command(finish(base, length: length))
             case .unbalanced: return .invalid(.unbalancedQuotes)
             }
@@ -261,14 +267,14 @@ extension RESPCommandDecoder {
 
     private mutating func append(offset: Int, count: Int) {
         if used == capacity { grow() }
-        table[used] = RESPPlace(
+        table[used] = RESPArgumentRange(
             offset: UInt32(truncatingIfNeeded: offset), count: UInt32(truncatingIfNeeded: count))
         used &+= 1
     }
 
     @inline(never)
     private mutating func grow() {
-        let larger = UnsafeMutablePointer<RESPPlace>.allocate(capacity: capacity * 2)
+        let larger = UnsafeMutablePointer<RESPArgumentRange>.allocate(capacity: capacity * 2)
         larger.update(from: table, count: used)
         table.deallocate()
         table = larger
@@ -277,7 +283,7 @@ extension RESPCommandDecoder {
 
     /// Removes the arguments of finished commands from the table, keeping those of a partially
     /// parsed command.
-    private mutating func forgetEarlier() {
+    private mutating func dropFinishedCommands() {
         if used > first { table.update(from: table + first, count: used - first) }
         used -= first
         first = 0

@@ -7,7 +7,7 @@ enum RESPLength {
     case length(Int, next: Int)
 
     /// The maximum number of digits in a length, enough for every command size limit.
-    private static let maximumDigits = 10
+    private static let maxDigits = 10
 
     /// Parses a length from `bytes[start..<end]`. Each byte is checked as it arrives, so an
     /// unterminated number is rejected after eleven digits.
@@ -20,7 +20,7 @@ enum RESPLength {
             if digit > 9 { break }
             value = value &* 10 &+ Int(digit)
             index &+= 1
-            if index &- start > maximumDigits { return .invalid }
+            if index &- start > maxDigits { return .invalid }
         }
         if end &- index >= 2, index > start, bytes[index] == UInt8(ascii: "\r"),
             bytes[index &+ 1] == UInt8(ascii: "\n"),
@@ -28,12 +28,12 @@ enum RESPLength {
         {
             return .length(value, next: index &+ 2)
         }
-        return unusual(bytes, from: start, digitsEnd: index, to: end)
+        return parseSlowPath(bytes, from: start, digitsEnd: index, to: end)
     }
 
     /// Handles the uncommon cases: a truncated, negative or malformed length.
     @inline(never)
-    private static func unusual(
+    private static func parseSlowPath(
         _ bytes: UnsafePointer<UInt8>, from start: Int, digitsEnd: Int, to end: Int
     ) -> RESPLength {
         guard start < end else { return .incomplete }
@@ -46,8 +46,8 @@ enum RESPLength {
         }
         if digitsEnd - start > 1, bytes[start] == UInt8(ascii: "0") { return .invalid }
         if digitsEnd == end { return .incomplete }
-        let isCut =
+        let isTruncated =
             digitsEnd > start && digitsEnd + 1 == end && bytes[digitsEnd] == UInt8(ascii: "\r")
-        return isCut ? .incomplete : .invalid
+        return isTruncated ? .incomplete : .invalid
     }
 }

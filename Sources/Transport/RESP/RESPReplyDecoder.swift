@@ -1,5 +1,5 @@
 /// The result of trying to decode one RESP reply.
-package enum RESPReplyOutcome: Hashable, Sendable {
+package enum RESPReplyDecodeResult: Hashable, Sendable {
     case needMore
     /// A complete reply. The caller consumes `length` bytes.
     case reply(RESPValue, length: Int)
@@ -10,7 +10,7 @@ package enum RESPReplyOutcome: Hashable, Sendable {
 /// arrived, so a declared length alone never causes an allocation. RESP3 attributes are skipped.
 package struct RESPReplyDecoder: Sendable {
     /// The maximum nesting depth of arrays, maps and sets.
-    package static let maximumDepth = 128
+    package static let maxDepth = 128
 
     private var scanner: RESPReplyScanner
 
@@ -18,12 +18,13 @@ package struct RESPReplyDecoder: Sendable {
 
     /// Decodes the reply at the start of `bytes`. After `needMore`, call again with the same bytes
     /// plus the new input.
-    package mutating func next(_ bytes: UnsafeRawBufferPointer) -> RESPReplyOutcome {
+    package mutating func next(_ bytes: UnsafeRawBufferPointer) -> RESPReplyDecodeResult {
         switch scanner.scan(bytes) {
         case .needMore: return .needMore
         case .invalid(let error): return .invalid(error)
         case .complete(let length):
-            var builder = Builder(bytes: UnsafeRawBufferPointer(rebasing: bytes[..<length]))
+            var builder = RESPValueBuilder(
+                bytes: UnsafeRawBufferPointer(rebasing: bytes[..<length]))
             do {
                 return .reply(try builder.value(depth: 0), length: length)
             } catch {
@@ -34,15 +35,15 @@ package struct RESPReplyDecoder: Sendable {
 }
 
 /// Builds a `RESPValue` from a complete reply that `RESPReplyScanner` has already validated.
-private struct Builder {
+private struct RESPValueBuilder {
     let bytes: UnsafeRawBufferPointer
     var offset = 0
 
     init(bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
     mutating func value(depth: Int) throws(RESPReplyError) -> RESPValue {
-        guard depth <= RESPReplyDecoder.maximumDepth else {
-            throw .tooDeep(limit: RESPReplyDecoder.maximumDepth)
+        guard depth <= RESPReplyDecoder.maxDepth else {
+            throw .tooDeep(limit: RESPReplyDecoder.maxDepth)
         }
         let type = bytes[offset]
         let line = takeLine()

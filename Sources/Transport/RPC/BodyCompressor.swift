@@ -6,7 +6,7 @@ import CZlib
 package final class BodyCompressor {
     /// The minimum body size worth compressing, in bytes.
     package static let threshold = 1024
-    static let prefix = 4
+    static let sizePrefixLength = 4
 
     private let stream: UnsafeMutablePointer<z_stream>
     private var output = IOBuffer()
@@ -30,34 +30,34 @@ package final class BodyCompressor {
         output.removeAll()
         // Limit the output to one byte less than the input, so that deflate fails unless it saves
         // space.
-        let room = output.prepare(body.count - 1)
-        room.storeBytes(of: UInt32(body.count).littleEndian, as: UInt32.self)
+        let space = output.prepare(body.count - 1)
+        space.storeBytes(of: UInt32(body.count).littleEndian, as: UInt32.self)
         stream.pointee.next_in = UnsafeMutablePointer(
             mutating: body.baseAddress?.assumingMemoryBound(to: UInt8.self))
         stream.pointee.avail_in = UInt32(body.count)
-        stream.pointee.next_out = (room.baseAddress.unsafelyUnwrapped + Self.prefix)
+        stream.pointee.next_out = (space.baseAddress.unsafelyUnwrapped + Self.sizePrefixLength)
             .assumingMemoryBound(to: UInt8.self)
-        stream.pointee.avail_out = UInt32(body.count - 1 - Self.prefix)
+        stream.pointee.avail_out = UInt32(body.count - 1 - Self.sizePrefixLength)
         guard deflate(stream, Z_FINISH) == Z_STREAM_END else { return nil }
-        output.commit(Self.prefix + Int(stream.pointee.total_out))
+        output.commit(Self.sizePrefixLength + Int(stream.pointee.total_out))
         return UnsafeRawBufferPointer(output.readable)
     }
 
     /// Frees the scratch buffer if an unusually large body has grown it beyond `retained` bytes.
-    package func shrink(keeping kept: Int = 1 << 20) {
+    package func shrink(keeping retained: Int = 1 << 20) {
         output.removeAll()
-        output.shrink(keeping: kept)
+        output.shrink(keeping: retained)
     }
 }
 
 /// An error in decompressing a frame body.
-package enum BodyError: Error, Hashable, Sendable {
+package enum DecompressionError: Error, Hashable, Sendable {
     case truncated
     case tooLarge(declared: Int, limit: Int)
     case corrupt
 }
 
-extension BodyError: CustomStringConvertible {
+extension DecompressionError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .truncated: "compressed body is too short for its size prefix"
@@ -72,7 +72,7 @@ extension BodyError: CustomStringConvertible {
 /// checks the declared size against the limit and against the most that the input could expand to.
 package final class BodyDecompressor {
     /// The maximum compression ratio of the deflate format.
-    private static let maximumRatio = 1032
+    private static let maxRatio = 1032
 
     private let stream: UnsafeMutablePointer<z_stream>
     private var output = IOBuffer()
@@ -95,12 +95,12 @@ package final class BodyDecompressor {
     /// is deallocated.
     package func decompress(
         _ body: UnsafeRawBufferPointer, limit: Int = FrameHeader.defaultLimit
-    ) throws(BodyError) -> UnsafeRawBufferPointer {
-        guard body.count >= BodyCompressor.prefix else { throw .truncated }
+    ) throws(DecompressionError) -> UnsafeRawBufferPointer {
+        guard body.count >= BodyCompressor.sizePrefixLength else { throw .truncated }
         let size = Int(UInt32(littleEndian: body.loadUnaligned(as: UInt32.self)))
         guard size <= limit else { throw .tooLarge(declared: size, limit: limit) }
-        let data = UnsafeRawBufferPointer(rebasing: body[BodyCompressor.prefix...])
-        guard data.count > 0, size <= data.count * Self.maximumRatio else { throw .corrupt }
+        let data = UnsafeRawBufferPointer(rebasing: body[BodyCompressor.sizePrefixLength...])
+        guard data.count > 0, size <= data.count * Self.maxRatio else { throw .corrupt }
         output.removeAll()
         try inflate(data, into: output.prepare(size), size: size)
         output.commit(size)
@@ -108,13 +108,13 @@ package final class BodyDecompressor {
     }
 
     private func inflate(
-        _ data: UnsafeRawBufferPointer, into room: UnsafeMutableRawBufferPointer, size: Int
-    ) throws(BodyError) {
+        _ data: UnsafeRawBufferPointer, into space: UnsafeMutableRawBufferPointer, size: Int
+    ) throws(DecompressionError) {
         inflateReset(stream)
         stream.pointee.next_in = UnsafeMutablePointer(
             mutating: data.baseAddress?.assumingMemoryBound(to: UInt8.self))
         stream.pointee.avail_in = UInt32(data.count)
-        stream.pointee.next_out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        stream.pointee.next_out = space.baseAddress?.assumingMemoryBound(to: UInt8.self)
         stream.pointee.avail_out = UInt32(size)
         guard CZlib.inflate(stream, Z_FINISH) == Z_STREAM_END, stream.pointee.avail_in == 0,
             Int(stream.pointee.total_out) == size
@@ -122,8 +122,8 @@ package final class BodyDecompressor {
     }
 
     /// Frees the scratch buffer if an unusually large body has grown it beyond `retained` bytes.
-    package func shrink(keeping kept: Int = 1 << 20) {
+    package func shrink(keeping retained: Int = 1 << 20) {
         output.removeAll()
-        output.shrink(keeping: kept)
+        output.shrink(keeping: retained)
     }
 }

@@ -25,7 +25,7 @@ extension FrameError: CustomStringConvertible {
 }
 
 /// The result of trying to decode one RPC frame.
-package enum FrameOutcome {
+package enum FrameDecodeResult {
     /// The frame is incomplete; retry when the input has this many bytes in total.
     case needMore(Int)
     /// A valid frame. `body` points into the input; the caller consumes `length` bytes after
@@ -41,12 +41,14 @@ package struct FrameDecoder: Sendable {
     package let limit: Int
 
     package init(limit: Int = FrameHeader.defaultLimit) {
-        precondition(limit >= FrameHeader.size && limit <= Int(UInt32.max), "frame limit \(limit) is out of range")
+        precondition(
+            limit >= FrameHeader.size && limit <= Int(UInt32.max),
+            "frame limit \(limit) is out of range")
         self.limit = limit
     }
 
     /// Decodes the frame at the start of `bytes`.
-    package func decode(_ bytes: UnsafeRawBufferPointer) -> FrameOutcome {
+    package func decode(_ bytes: UnsafeRawBufferPointer) -> FrameDecodeResult {
         guard bytes.count >= 4, let base = bytes.baseAddress else {
             return .needMore(FrameHeader.size)
         }
@@ -55,7 +57,7 @@ package struct FrameDecoder: Sendable {
         guard length <= limit else { return .invalid(.tooLong(declared: length, limit: limit)) }
         guard bytes.count >= FrameHeader.size else { return .needMore(length) }
         let header = FrameHeader(reading: base)
-        if let error = Self.fault(in: header, reserved: bytes[7]) { return .invalid(error) }
+        if let error = Self.headerError(in: header, reserved: bytes[7]) { return .invalid(error) }
         guard bytes.count >= length else { return .needMore(length) }
         guard Self.checksum(base, length: length) == Self.storedChecksum(base) else {
             return .invalid(.badChecksum)
@@ -64,7 +66,7 @@ package struct FrameDecoder: Sendable {
         return .frame(header, body: body, length: length)
     }
 
-    private static func fault(in header: FrameHeader, reserved: UInt8) -> FrameError? {
+    private static func headerError(in header: FrameHeader, reserved: UInt8) -> FrameError? {
         guard header.version == FrameHeader.currentVersion else {
             return .unsupportedVersion(header.version)
         }

@@ -2,17 +2,18 @@ extension IOBuffer {
     /// Reserves space for a frame header and returns its offset. Append the body, then pass the
     /// offset to `endFrame`.
     package mutating func beginFrame() -> Int {
-        let mark = count
+        let start = count
         _ = prepare(FrameHeader.size)
         commit(FrameHeader.size)
-        return mark
+        return start
     }
 
     /// Completes the frame that begins at `start` by writing its header, length and checksum.
-    package mutating func endFrame(_ mark: Int, _ header: FrameHeader) {
-        let length = count - mark
-        precondition(length >= FrameHeader.size, "frame of \(length) bytes is shorter than its header")
-        let base = readable.baseAddress.unsafelyUnwrapped + mark
+    package mutating func endFrame(_ start: Int, _ header: FrameHeader) {
+        let length = count - start
+        precondition(
+            length >= FrameHeader.size, "frame of \(length) bytes is shorter than its header")
+        let base = readable.baseAddress.unsafelyUnwrapped + start
         header.write(to: base, length: length)
         let crc = FrameDecoder.checksum(base, length: length)
         base.storeBytes(
@@ -22,9 +23,9 @@ extension IOBuffer {
     /// Appends a frame with an uncompressed body.
     package mutating func appendFrame(_ header: FrameHeader, body: UnsafeRawBufferPointer) {
         reserve(FrameHeader.size + body.count)
-        let mark = beginFrame()
+        let start = beginFrame()
         append(body)
-        endFrame(mark, header)
+        endFrame(start, header)
     }
 
     package mutating func appendFrame(_ header: FrameHeader, body: [UInt8]) {
@@ -37,22 +38,22 @@ extension IOBuffer {
         _ second: UnsafeRawBufferPointer
     ) {
         reserve(FrameHeader.size + first.count + second.count)
-        let mark = beginFrame()
+        let start = beginFrame()
         append(first)
         append(second)
-        endFrame(mark, header)
+        endFrame(start, header)
     }
 
     /// Appends a frame, compressing the body if that makes it smaller.
     package mutating func appendFrame(
         _ header: FrameHeader, body: UnsafeRawBufferPointer, compressor: BodyCompressor
     ) {
-        guard let smaller = compressor.compress(body) else {
+        guard let compressed = compressor.compress(body) else {
             return appendFrame(header, body: body)
         }
         var header = header
         header.flags.insert(.compressed)
-        appendFrame(header, body: smaller)
+        appendFrame(header, body: compressed)
     }
 }
 

@@ -40,7 +40,7 @@ package struct FrameHeader: Hashable, Sendable {
     package static let defaultLimit = 16 << 20
     /// The largest frame that a node accepts, in bytes: a maximum-size value plus its key and
     /// metadata.
-    package static let longestFrame = 17 << 20
+    package static let maxFrameSize = 17 << 20
 
     package var kind: UInt8
     package var flags: FrameFlags

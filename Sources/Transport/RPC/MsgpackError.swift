@@ -11,9 +11,9 @@ package enum MsgpackError: Error, Hashable, Sendable {
     /// The next value has a different type, or is a number out of range for the requested type.
     case mismatch(expected: MsgpackKind)
     /// The input ended where a value was expected.
-    case end
+    case unexpectedEnd
     /// Input remains after the last expected value.
-    case trailing
+    case trailingData
     /// A value has the right type but is not valid for its field. The payload describes what was
     /// expected.
     case invalid(String)
@@ -36,13 +36,13 @@ extension MsgpackError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .truncated: "msgpack is truncated"
-        case .tooDeep: "msgpack exceeds the nesting limit of \(MsgpackScan.maximumDepth) levels"
+        case .tooDeep: "msgpack exceeds the nesting limit of \(MsgpackValidator.maxDepth) levels"
         case .tooManyValues(let limit): "msgpack exceeds the limit of \(limit) values"
         case .unsupported(let byte): "msgpack type 0x\(String(byte, radix: 16)) is not supported"
         case .mismatch(let kind): "msgpack: expected \(kind.rawValue)"
-        case .end: "msgpack ends where a value was expected"
-        case .trailing: "msgpack has unexpected trailing data"
-        case .invalid(let what): "msgpack: expected \(what)"
+        case .unexpectedEnd: "msgpack ends where a value was expected"
+        case .trailingData: "msgpack has unexpected trailing data"
+        case .invalid(let expected): "msgpack: expected \(expected)"
         }
     }
 }

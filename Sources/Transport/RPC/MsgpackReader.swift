@@ -9,9 +9,9 @@ package struct MsgpackReader: ~Copyable {
     private let unpacker: OpaquePointer
     private var offset = 0
     /// The read position in each array or map being read, innermost last.
-    private var open: [Level] = []
+    private var stack: [ContainerCursor] = []
 
-    private struct Level {
+    private struct ContainerCursor {
         var next: UnsafePointer<msgpack_object>
         var remaining: Int
     }
@@ -19,18 +19,19 @@ package struct MsgpackReader: ~Copyable {
     /// Creates a reader over `bytes` without copying them. The bytes must stay valid and unchanged
     /// for the reader's lifetime.
     package init(
-        borrowing bytes: UnsafeRawBufferPointer, limit: Int = MsgpackScan.defaultLimit
+        borrowing bytes: UnsafeRawBufferPointer, limit: Int = MsgpackValidator.defaultLimit
     ) throws(MsgpackError) {
-        try MsgpackScan.check(bytes, limit: limit)
+        try MsgpackValidator.check(bytes, limit: limit)
         self.init(checked: bytes, ownsBytes: false)
     }
 
     /// Creates a reader over a copy of `bytes`.
-    package init(_ bytes: [UInt8], limit: Int = MsgpackScan.defaultLimit) throws(MsgpackError) {
+    package init(_ bytes: [UInt8], limit: Int = MsgpackValidator.defaultLimit) throws(MsgpackError)
+    {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count, alignment: 1)
         copy.copyBytes(from: bytes)
         do {
-            try MsgpackScan.check(UnsafeRawBufferPointer(copy), limit: limit)
+            try MsgpackValidator.check(UnsafeRawBufferPointer(copy), limit: limit)
         } catch {
             copy.deallocate()
             throw error
@@ -51,11 +52,11 @@ package struct MsgpackReader: ~Copyable {
     }
 
     /// Whether every value has been read.
-    package var isAtEnd: Bool { offset == bytes.count && open.allSatisfy { $0.remaining == 0 } }
+    package var isAtEnd: Bool { offset == bytes.count && stack.allSatisfy { $0.remaining == 0 } }
 
     /// Throws `trailingData` unless every value has been read.
     package func finish() throws(MsgpackError) {
-        guard isAtEnd else { throw .trailing }
+        guard isAtEnd else { throw .trailingData }
     }
 
     /// The type of a value, as returned by `nextKind`. Strings and binary values are both `bytes`.
@@ -190,28 +191,28 @@ extension MsgpackReader {
 
     /// Returns the next value without consuming it. A top-level value is unpacked on first access.
     private mutating func peek() throws(MsgpackError) -> msgpack_object {
-        while let level = open.last {
-            if level.remaining > 0 { return level.next.pointee }
-            open.removeLast()
+        while let cursor = stack.last {
+            if cursor.remaining > 0 { return cursor.next.pointee }
+            stack.removeLast()
         }
-        guard offset < bytes.count else { throw .end }
+        guard offset < bytes.count else { throw .unexpectedEnd }
         guard let root = grepvine_unpack(unpacker, bytes.baseAddress, bytes.count, &offset) else {
             throw .truncated
         }
-        open.append(Level(next: root, remaining: 1))
+        stack.append(ContainerCursor(next: root, remaining: 1))
         return root.pointee
     }
 
     private mutating func advance() {
-        open[open.count - 1].next += 1
-        open[open.count - 1].remaining -= 1
+        stack[stack.count - 1].next += 1
+        stack[stack.count - 1].remaining -= 1
     }
 
     private mutating func enter(_ container: msgpack_object, _ count: Int) {
         advance()
         var container = container
         guard count > 0, let first = grepvine_elements(&container) else { return }
-        open.append(Level(next: first, remaining: count))
+        stack.append(ContainerCursor(next: first, remaining: count))
     }
 }
 

@@ -66,7 +66,9 @@ package struct MsgpackWriter: ~Copyable {
     /// Writes a map header. The caller must write `count` key-value pairs next.
     package mutating func writeMap(count: Int) { check(grepvine_pack_map(packer, count)) }
 
-    private func check(_ code: Int32) { precondition(code == 0, "out of memory while encoding msgpack") }
+    private func check(_ code: Int32) {
+        precondition(code == 0, "out of memory while encoding msgpack")
+    }
 }
 
 // Sendable: the packer is reachable only through this noncopyable value, so it has a single owner.

@@ -6,7 +6,7 @@ import GrepvineDistCore
 /// asked. Parsing, and deciding when to disconnect a slow peer, are up to the caller.
 package final class Connection {
     /// The result of one read from the socket. `failed` carries the errno value.
-    package enum Filled: Hashable, Sendable {
+    package enum FillResult: Hashable, Sendable {
         case read(Int)
         case wouldBlock
         /// The input buffer already holds `inputLimit` bytes; the caller must consume some first.
@@ -17,11 +17,11 @@ package final class Connection {
     }
 
     /// The result of one write to the socket. `failed` carries the errno value.
-    package enum Flushed: Hashable, Sendable {
+    package enum FlushResult: Hashable, Sendable {
         case done
         /// Everything up to the offset passed to `flush(upTo:)` has been sent, and later output
         /// remains buffered.
-        case held
+        case withheld
         /// The socket's send buffer is full. Poll for `.write`, then flush again.
         case wouldBlock
         case failed(Int32)
@@ -56,16 +56,16 @@ package final class Connection {
     @exclusivity(unchecked) package private(set) var bytesReceived: UInt64 = 0
     @exclusivity(unchecked) package private(set) var bytesSent: UInt64 = 0
     /// Whether the connection failed with ETIMEDOUT because the peer did not acknowledge sent data.
-    package private(set) var wasSilent = false
+    package private(set) var didTimeOut = false
     /// Whether the last `fill` used all the buffer space offered, so the socket may have more data.
-    @exclusivity(unchecked) package private(set) var mayHoldMore = false
+    @exclusivity(unchecked) package private(set) var mayHaveMoreInput = false
     /// Whether the non-blocking connect is still in progress. Call `finishConnecting` once the
     /// socket is writable.
     @exclusivity(unchecked) package private(set) var isConnecting: Bool
 
     /// Takes ownership of an accepted socket.
     package init(
-        _ accepted: Accepted, inputLimit: Int = 32 << 20, outputLimit: Int = 64 << 20
+        _ accepted: AcceptedSocket, inputLimit: Int = 32 << 20, outputLimit: Int = 64 << 20
     ) {
         descriptor = accepted.descriptor
         peer = accepted.peer
@@ -75,20 +75,20 @@ package final class Connection {
     }
 
     /// A TCP maximum segment size (MSS), in bytes, that fits the path MTU of nearly every network.
-    private static let narrowSegment = 1200
+    private static let clampedMSS = 1200
 
     /// Starts a non-blocking connect to `peer`.
     ///
     /// - Parameter clampsMSS: Limits the TCP segment size in both directions, for networks that
     ///   silently drop larger packets (path MTU black holes).
     package init(
-        to peer: SocketAddress, isNarrow: Bool = false, inputLimit: Int = 32 << 20,
+        to peer: SocketAddress, clampsMSS: Bool = false, inputLimit: Int = 32 << 20,
         outputLimit: Int = 64 << 20
     ) throws(SocketError) {
-        var plain = peer.plain
+        var cAddress = peer.cAddress
         var pending: Int32 = 0
         descriptor = try checked(
-            grepvine_connect(&plain, isNarrow ? Int32(Self.narrowSegment) : 0, &pending), .connect,
+            grepvine_connect(&cAddress, clampsMSS ? Int32(Self.clampedMSS) : 0, &pending), .connect,
             peer.description)
         self.peer = peer
         self.inputLimit = inputLimit
@@ -104,7 +104,7 @@ package final class Connection {
     /// Makes the connection fail when sent data stays unacknowledged for `time` (TCP_USER_TIMEOUT).
     /// Otherwise the kernel retransmits with exponential backoff, and the connection stays unusable
     /// long after the network has recovered.
-    package func limitSilence(to time: Duration) {
+    package func setAckTimeout(to time: Duration) {
         _ = grepvine_set_tcp_user_timeout(descriptor, Int32(clamping: time.wholeMilliseconds))
     }
 
@@ -117,24 +117,24 @@ package final class Connection {
 
     /// Reads once from the socket into the input buffer. If the caller knows that `expected` bytes
     /// are coming, the buffer is sized for them, up to `inputLimit`.
-    package func fill(expecting expected: Int = 0) -> Filled {
+    package func fill(expecting expected: Int = 0) -> FillResult {
         let allowed = inputLimit - input.count
         guard allowed > 0 else { return .full }
-        let room = input.prepare(min(allowed, max(Self.readSize, expected)))
-        let size = min(room.count, allowed)
-        let got = grepvine_receive(descriptor, room.baseAddress, size)
-        mayHoldMore = got == size
-        if got > 0 {
-            input.commit(Int(got))
-            bytesReceived &+= UInt64(got)
-            return .read(Int(got))
+        let space = input.prepare(min(allowed, max(Self.readSize, expected)))
+        let size = min(space.count, allowed)
+        let result = grepvine_receive(descriptor, space.baseAddress, size)
+        mayHaveMoreInput = result == size
+        if result > 0 {
+            input.commit(Int(result))
+            bytesReceived &+= UInt64(result)
+            return .read(Int(result))
         }
-        if got == 0 { return .closed }
-        return got == -Int64(EAGAIN) ? .wouldBlock : .failed(noted(Int32(-got)))
+        if result == 0 { return .closed }
+        return result == -Int64(EAGAIN) ? .wouldBlock : .failed(recordError(Int32(-result)))
     }
 
-    private func noted(_ code: Int32) -> Int32 {
-        if code == ETIMEDOUT { wasSilent = true }
+    private func recordError(_ code: Int32) -> Int32 {
+        if code == ETIMEDOUT { didTimeOut = true }
         return code
     }
 
@@ -145,19 +145,19 @@ package final class Connection {
     /// Writes once from the output buffer to the socket.
     ///
     /// - Parameter end: A stream offset, as in `outputEnd`. Bytes from this offset on are withheld.
-    package func flush(upTo end: UInt64 = .max) -> Flushed {
+    package func flush(upTo end: UInt64 = .max) -> FlushResult {
         let pending = output.readable
         guard pending.count > 0 else { return .done }
         let count = Int(min(UInt64(pending.count), end - min(end, bytesSent)))
-        guard count > 0 else { return .held }
+        guard count > 0 else { return .withheld }
         let sent = grepvine_send(descriptor, pending.baseAddress, count)
         guard sent >= 0 else {
-            return sent == -Int64(EAGAIN) ? .wouldBlock : .failed(noted(Int32(-sent)))
+            return sent == -Int64(EAGAIN) ? .wouldBlock : .failed(recordError(Int32(-sent)))
         }
         output.consume(Int(sent))
         bytesSent += UInt64(sent)
         guard sent == count else { return .wouldBlock }
-        return output.isEmpty ? .done : .held
+        return output.isEmpty ? .done : .withheld
     }
 
     /// Whether the unsent output exceeds `outputLimit`. The caller should then stop reading from
@@ -166,9 +166,9 @@ package final class Connection {
 
     /// Frees each buffer that is empty and larger than `retained` bytes. Call when the connection
     /// is idle.
-    package func shrink(keeping kept: Int = 0) {
-        input.shrink(keeping: kept)
-        output.shrink(keeping: kept)
+    package func shrink(keeping retained: Int = 0) {
+        input.shrink(keeping: retained)
+        output.shrink(keeping: retained)
     }
 
     /// Shuts down the sending side of the socket (half-close). Reading remains possible.

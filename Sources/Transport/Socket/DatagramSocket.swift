@@ -6,8 +6,8 @@ package import GrepvineDistCore
 /// preallocated buffers.
 package final class DatagramSocket {
     /// The maximum datagram size, in bytes. Larger incoming datagrams are dropped and counted.
-    package static let maximumSize = 2048
-    private static let batch = Int(grepvine_datagram_batch)
+    package static let maxDatagramSize = 2048
+    private static let batchSize = Int(grepvine_datagram_batch)
 
     package let descriptor: Int32
     /// The address that the socket is bound to, with the actual port if port 0 was requested.
@@ -17,17 +17,17 @@ package final class DatagramSocket {
     /// The number of outgoing datagrams that the kernel rejected or had no buffer space for.
     package private(set) var dropped: UInt64 = 0
 
-    private let inbound = Slab(slots: batch, size: maximumSize)
-    private let outbound = Slab(slots: batch, size: maximumSize)
+    private let inbound = DatagramBatchBuffer(slots: batchSize, size: maxDatagramSize)
+    private let outbound = DatagramBatchBuffer(slots: batchSize, size: maxDatagramSize)
     private var queued = 0
 
     /// Binds to `address`. Resolving a host name may block. With port 0, the system chooses a port.
     package init(_ address: Address) throws(SocketError) {
-        guard var plain = try Resolver.resolve(address).first?.plain else {
+        guard var cAddress = try Resolver.resolve(address).first?.cAddress else {
             throw SocketError(.bind, address: address.description, code: EADDRNOTAVAIL)
         }
         descriptor = try checked(
-            grepvine_datagram_bind(&plain), .bind, "\(address.description) (UDP)")
+            grepvine_datagram_bind(&cAddress), .bind, "\(address.description) (UDP)")
         local = try Socket.localAddress(of: descriptor)
     }
 
@@ -38,12 +38,12 @@ package final class DatagramSocket {
     package func receive(
         _ body: (UnsafeRawBufferPointer, SocketAddress) -> Void
     ) throws(SocketError) -> Int {
-        let got = grepvine_datagram_receive(
-            descriptor, inbound.bytes, inbound.size, inbound.datagrams, Int32(Self.batch))
+        let result = grepvine_datagram_receive(
+            descriptor, inbound.bytes, inbound.size, inbound.datagrams, Int32(Self.batchSize))
         // ECONNREFUSED reports an ICMP error for a datagram sent earlier; this socket is still
         // usable.
-        if got == -EAGAIN || got == -ECONNREFUSED { return 0 }
-        let count = Int(try checked(got, .receive, local.description))
+        if result == -EAGAIN || result == -ECONNREFUSED { return 0 }
+        let count = Int(try checked(result, .receive, local.description))
         for index in 0..<count {
             let datagram = inbound.datagrams[index]
             if datagram.truncated != 0 {
@@ -57,10 +57,12 @@ package final class DatagramSocket {
 
     /// Queues a datagram, and flushes automatically when the batch is full.
     package func send(_ bytes: UnsafeRawBufferPointer, to peer: SocketAddress) {
-        precondition(bytes.count <= Self.maximumSize, "datagram of \(bytes.count) bytes exceeds the size limit")
+        precondition(
+            bytes.count <= Self.maxDatagramSize,
+            "datagram of \(bytes.count) bytes exceeds the size limit")
         outbound.fill(queued, with: bytes, peer: peer)
         queued += 1
-        if queued == Self.batch { flush() }
+        if queued == Self.batchSize { flush() }
     }
 
     package func send(_ bytes: [UInt8], to peer: SocketAddress) {
@@ -84,7 +86,7 @@ package final class DatagramSocket {
 
 /// Storage for a batch of datagrams: equal-size slots in one allocation, plus each datagram's
 /// length and peer address.
-private final class Slab {
+private final class DatagramBatchBuffer {
     let size: Int
     let bytes: UnsafeMutablePointer<UInt8>
     let datagrams: UnsafeMutablePointer<grepvine_datagram>
@@ -109,7 +111,7 @@ private final class Slab {
     func fill(_ index: Int, with source: UnsafeRawBufferPointer, peer: SocketAddress) {
         UnsafeMutableRawBufferPointer(start: bytes + index * size, count: source.count)
             .copyMemory(from: source)
-        datagrams[index].peer = peer.plain
+        datagrams[index].peer = peer.cAddress
         datagrams[index].length = UInt32(source.count)
     }
 }

@@ -3,7 +3,7 @@ import Glibc
 package import GrepvineDistCore
 
 /// The file descriptor and remote address of a newly accepted TCP connection.
-package struct Accepted: Sendable {
+package struct AcceptedSocket: Sendable {
     package let descriptor: Int32
     package let peer: SocketAddress
 }
@@ -17,32 +17,32 @@ package final class Listener: Sendable {
     /// Binds to `address` and listens. Resolving a host name may block. With port 0, the system
     /// chooses a port.
     package init(_ address: Address, backlog: Int = 1024) throws(SocketError) {
-        guard var plain = try Resolver.resolve(address).first?.plain else {
+        guard var cAddress = try Resolver.resolve(address).first?.cAddress else {
             throw SocketError(.listen, address: address.description, code: EADDRNOTAVAIL)
         }
         descriptor = try checked(
-            grepvine_listen(&plain, Int32(clamping: backlog)), .listen, address.description)
+            grepvine_listen(&cAddress, Int32(clamping: backlog)), .listen, address.description)
         local = try Socket.localAddress(of: descriptor)
     }
 
     deinit { grepvine_close(descriptor) }
 
     /// Accepts the next connection, or returns nil if none is pending.
-    package func accept() throws(SocketError) -> Accepted? {
+    package func accept() throws(SocketError) -> AcceptedSocket? {
         var peer = grepvine_address()
         let result = grepvine_accept(descriptor, &peer)
         if result == -EAGAIN { return nil }
         let accepted = try checked(result, .accept, local.description)
-        return Accepted(descriptor: accepted, peer: SocketAddress(peer))
+        return AcceptedSocket(descriptor: accepted, peer: SocketAddress(peer))
     }
 }
 
 /// Operations on a raw socket descriptor.
 package enum Socket {
     package static func localAddress(of descriptor: Int32) throws(SocketError) -> SocketAddress {
-        var plain = grepvine_address()
-        _ = try checked(grepvine_local_address(descriptor, &plain), .bind)
-        return SocketAddress(plain)
+        var cAddress = grepvine_address()
+        _ = try checked(grepvine_local_address(descriptor, &cAddress), .bind)
+        return SocketAddress(cAddress)
     }
 
     /// Closes a descriptor that is not owned by a `Connection`.

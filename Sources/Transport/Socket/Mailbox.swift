@@ -39,7 +39,7 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
     }
 
     /// Whether `close` has been called.
-    package var isOver: Bool {
+    package var hasClosed: Bool {
         lock.lock()
         defer { lock.unlock() }
         return isClosed
@@ -69,7 +69,7 @@ extension Mailbox {
         while !isLast {
             if (try? poller.wait(timeout: .seconds(1))) == 0 { idle() }
             wakeup.clear()
-            isLast = isOver
+            isLast = hasClosed
             drain(into: &batch)
             if !batch.isEmpty { body(batch) }
             batch.removeAll(keepingCapacity: true)

@@ -2,20 +2,20 @@ import CLinux
 import GrepvineDistCore
 
 /// The readiness events that a `Poller` reports for a descriptor.
-package struct Interest: OptionSet, Hashable, Sendable {
+package struct PollInterest: OptionSet, Hashable, Sendable {
     package let rawValue: UInt32
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    package static let read = Interest(rawValue: grepvine_readable)
-    package static let write = Interest(rawValue: grepvine_writable)
+    package static let read = PollInterest(rawValue: grepvine_readable)
+    package static let write = PollInterest(rawValue: grepvine_writable)
     /// Report only changes in readiness, which halves the cost in the kernel. A caller that leaves
     /// data unread must re-arm the descriptor with `Poller.modify`.
-    package static let edges = Interest(rawValue: grepvine_edges)
+    package static let edgeTriggered = PollInterest(rawValue: grepvine_edges)
 }
 
 /// A readiness event for one descriptor.
-package struct Readiness: Sendable {
+package struct PollEvent: Sendable {
     package let token: UInt64
     let ready: UInt32
 
@@ -23,7 +23,7 @@ package struct Readiness: Sendable {
     package var isWritable: Bool { ready & grepvine_writable != 0 }
     /// Whether the peer has finished sending; unread data may remain. Reported with
     /// `PollInterest.edgeTriggered`.
-    package var isEnding: Bool { ready & grepvine_peer_closed != 0 }
+    package var isReadClosed: Bool { ready & grepvine_peer_closed != 0 }
     /// Whether the connection is closed in both directions or has failed. A read reveals which.
     package var isHungUp: Bool { ready & grepvine_hung_up != 0 }
 }
@@ -51,14 +51,14 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     }
 
     package func add(
-        _ descriptor: Int32, token: UInt64, interest: Interest
+        _ descriptor: Int32, token: UInt64, interest: PollInterest
     ) throws(SocketError) {
         _ = try checked(
             grepvine_poll_add(self.descriptor, descriptor, token, interest.rawValue), .poll)
     }
 
     package func modify(
-        _ descriptor: Int32, token: UInt64, interest: Interest
+        _ descriptor: Int32, token: UInt64, interest: PollInterest
     ) throws(SocketError) {
         _ = try checked(
             grepvine_poll_modify(self.descriptor, descriptor, token, interest.rawValue), .poll)
@@ -79,8 +79,8 @@ package struct Poller: ~Copyable, @unchecked Sendable {
         return Int(try checked(count, .poll))
     }
 
-    package subscript(_ index: Int) -> Readiness {
-        Readiness(token: events[index].token, ready: events[index].ready)
+    package subscript(_ index: Int) -> PollEvent {
+        PollEvent(token: events[index].token, ready: events[index].ready)
     }
 
     private static func nanoseconds(_ timeout: Duration, isExact: Bool) -> Int64 {

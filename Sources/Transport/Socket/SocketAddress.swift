@@ -12,29 +12,29 @@ package struct SocketAddress: Hashable, Sendable {
     /// Parses a numeric host such as `127.0.0.1`, `::1` or `fe80::1%eth0`. Returns nil for a host
     /// name; never performs a DNS lookup.
     package init?(_ address: Address) {
-        var plain = grepvine_address()
-        guard grepvine_address_parse(address.host, address.port, &plain) == 0 else { return nil }
-        self.init(plain)
+        var cAddress = grepvine_address()
+        guard grepvine_address_parse(address.host, address.port, &cAddress) == 0 else { return nil }
+        self.init(cAddress)
     }
 
-    init(_ plain: grepvine_address) {
-        high = plain.high
-        low = plain.low
-        scope = plain.scope
-        port = plain.port
-        isIPv6 = plain.family == 6
+    init(_ cAddress: grepvine_address) {
+        high = cAddress.high
+        low = cAddress.low
+        scope = cAddress.scope
+        port = cAddress.port
+        isIPv6 = cAddress.family == 6
     }
 
-    var plain: grepvine_address {
+    var cAddress: grepvine_address {
         grepvine_address(high: high, low: low, scope: scope, port: port, family: isIPv6 ? 6 : 4)
     }
 
     /// The numeric host and port as an `Address`. Each access formats a string, so cache the
     /// result.
     package var address: Address {
-        var plain = plain
+        var cAddress = cAddress
         let host = withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { text in
-            let code = grepvine_address_format(&plain, text.baseAddress, text.count)
+            let code = grepvine_address_format(&cAddress, text.baseAddress, text.count)
             precondition(code == 0, "cannot format a numeric address")
             return String(cString: text.baseAddress.unsafelyUnwrapped)
         }

@@ -28,8 +28,8 @@ package struct SocketError: Error, Hashable, Sendable {
 
 extension SocketError: CustomStringConvertible {
     package var description: String {
-        let what = address.isEmpty ? operation.rawValue : "\(operation.rawValue) \(address)"
-        return "\(what): \(reason)"
+        let context = address.isEmpty ? operation.rawValue : "\(operation.rawValue) \(address)"
+        return "\(context): \(reason)"
     }
 
     /// The error text, without the operation and the address.

@@ -16,17 +16,19 @@ extension Command {
     ) { invocation in
         let directory = invocation.path
         let console = invocation.console
-        var pages = try KeyPages(invocation.values)
+        var pages = try KeyPager(invocation.values)
         let began = SystemClock.now().wall
-        var writer = try explaining { () throws(StateError) in try BackupWriter(directory) }
+        var writer = try withCommandError { () throws(DataDirectoryError) in
+            try BackupWriter(directory)
+        }
         var progress = LoadProgress(
             "keys", isTerminal: console.errors.isTerminal,
-            start: ProcessFacts.monotonicNanoseconds)
+            start: CurrentProcess.monotonicNanoseconds)
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
-        try await invocation.cluster.carrying(Server.largestValue).use { client in
-            var batch = ReadBatch()
-            while !pages.isOver {
+        try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
+            var batch = ReadBatchSizer()
+            while !pages.isFinished {
                 var keys = try await pages.next(client)[...]
                 while !keys.isEmpty {
                     let next = keys.prefix(batch.size)
@@ -38,26 +40,28 @@ extension Command {
                         guard let entry = entries[key], !entry.contentType.isHidden else {
                             continue
                         }
-                        try explaining { () throws(StateError) in
+                        try withCommandError { () throws(DataDirectoryError) in
                             try writer.add(Record(key, entry))
                         }
                         progress.add(bytes: entry.value.count)
                     }
-                    batch.note(bytes: entries.values.reduce(0) { $0 + $1.value.count })
-                    console.show(&progress)
+                    batch.adjust(bytes: entries.values.reduce(0) { $0 + $1.value.count })
+                    console.showProgress(&progress)
                 }
             }
         }
-        console.errors.write(progress.erasure)
+        console.errors.write(progress.clearLineSequence)
         let missing = pages.gaps.missing.count
-        let manifest = try explaining { () throws(StateError) in
+        let manifest = try withCommandError { () throws(DataDirectoryError) in
             try writer.finish(began: began, missing: missing)
         }
         isFinished = true
-        for message in pages.verdict(found: true).messages { console.say("grepvine: \(message)") }
+        for message in pages.outcome(found: true).messages {
+            console.printMessage("grepvine: \(message)")
+        }
         console.output.write(
             "\(BenchReport.grouped(manifest.keys)) keys"
-                + " (\(ByteText.approximate(manifest.bytes))) in \(directory)\n")
+                + " (\(ByteSizeFormat.approximate(manifest.bytes))) in \(directory)\n")
         return missing == 0 ? .success : .partial
     }
 
@@ -67,7 +71,7 @@ extension Command {
         details: ["Exit code 1 means that data is corrupt or missing."]
     ) { invocation in
         let directory = invocation.path
-        let (manifest, reports) = try explaining { () throws(StateError) in
+        let (manifest, reports) = try withCommandError { () throws(DataDirectoryError) in
             let manifest = try BackupManifest(of: directory)
             var reports: [RecordFileReport] = []
             for file in try RecordFileReport.files(at: directory) {
@@ -79,13 +83,14 @@ extension Command {
         }
         let keys = reports.reduce(0) { $0 + $1.values }
         for report in reports {
-            for range in report.damaged {
-                invocation.console.say("grepvine: \(report.path) is corrupt at offset \(range.lowerBound)")
+            for range in report.corruptRanges {
+                invocation.console.printMessage(
+                    "grepvine: \(report.path) is corrupt at offset \(range.lowerBound)")
             }
         }
-        guard keys == manifest.keys, reports.allSatisfy(\.damaged.isEmpty) else {
+        guard keys == manifest.keys, reports.allSatisfy(\.corruptRanges.isEmpty) else {
             let (found, all) = (BenchReport.grouped(keys), BenchReport.grouped(manifest.keys))
-            invocation.console.say("grepvine: \(found) of \(all) keys are valid")
+            invocation.console.printMessage("grepvine: \(found) of \(all) keys are valid")
             return .negative
         }
         invocation.console.output.write("all \(BenchReport.grouped(keys)) keys are valid\n")
@@ -97,19 +102,19 @@ extension Command {
         summary: "List the backups in a directory, oldest first."
     ) { invocation in
         let path = invocation.path
-        let (found, damaged) = try explaining { () throws(StateError) in
+        let (found, damaged) = try withCommandError { () throws(DataDirectoryError) in
             try BackupManifest.all(at: path)
         }
-        for error in damaged { invocation.console.say("grepvine: \(error)") }
+        for error in damaged { invocation.console.printMessage("grepvine: \(error)") }
         guard !found.isEmpty || !damaged.isEmpty else {
-            invocation.console.say("grepvine: no finished backup in \(path)")
+            invocation.console.printMessage("grepvine: no finished backup in \(path)")
             return .negative
         }
         let rows = found.map { path, manifest in
             [
                 path, manifest.began.rfc3339,
                 manifest.missing == 0 ? "complete" : "\(manifest.missing) partitions missing",
-                BenchReport.grouped(manifest.keys), ByteText.approximate(manifest.bytes),
+                BenchReport.grouped(manifest.keys), ByteSizeFormat.approximate(manifest.bytes),
             ]
         }
         invocation.console.output.write(
@@ -119,13 +124,13 @@ extension Command {
 }
 
 /// Adapts the number of keys per batched read so that each batch returns about 4 MiB of values.
-struct ReadBatch {
+struct ReadBatchSizer {
     private(set) var size = 16
 
-    private static let mostBytes = 4 << 20
+    private static let maxBytes = 4 << 20
 
-    mutating func note(bytes: Int) {
-        size = bytes > Self.mostBytes ? max(1, size / 2) : min(4096, size * 2)
+    mutating func adjust(bytes: Int) {
+        size = bytes > Self.maxBytes ? max(1, size / 2) : min(4096, size * 2)
     }
 }
 
@@ -143,6 +148,10 @@ extension Invocation {
 }
 
 /// Runs `body` and rethrows a data directory error as a `CommandError`.
-func explaining<Value>(_ body: () throws(StateError) -> Value) throws(Stop) -> Value {
-    do throws(StateError) { return try body() } catch { throw Stop(error.description) }
+func withCommandError<Value>(_ body: () throws(DataDirectoryError) -> Value) throws(CommandError)
+    -> Value
+{
+    do throws(DataDirectoryError) { return try body() } catch {
+        throw CommandError(error.description)
+    }
 }

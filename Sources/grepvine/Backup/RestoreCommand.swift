@@ -16,10 +16,10 @@ extension Command {
         ]
     ) { invocation in
         let directory = invocation.path
-        let (manifest, files) = try explaining { () throws(StateError) in
+        let (manifest, files) = try withCommandError { () throws(DataDirectoryError) in
             (try BackupManifest(of: directory), try RecordFileReport.files(at: directory))
         }
-        return try await invocation.cluster.carrying(Server.largestValue).use { client in
+        return try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
             if !invocation.values.toggle("overwrite") { try await requireEmpty(client) }
             var run = RestoreRun(invocation, manifest)
             return try await run.run(files, client)
@@ -33,7 +33,7 @@ extension Command {
         query.limit = 1
         for try await case .hit(let hit) in client.grep(query) {
             let key = JSONWriter.quoted(hit.key.description)
-            throw Stop(
+            throw CommandError(
                 "the cluster is not empty (found key \(key)); nothing was written; use"
                     + " --overwrite to replace existing keys")
         }
@@ -43,15 +43,15 @@ extension Command {
 /// One run of `restore`: writes a backup's records concurrently, shows progress and prints a
 /// summary.
 private struct RestoreRun {
-    private static let mostKeys = 256
-    private static let mostBytes = 8 << 20
+    private static let maxKeys = 256
+    private static let maxBytes = 8 << 20
 
     private let console: Console
     private let manifest: BackupManifest
     private let level: Consistency?
-    private let cluster: ClusterAccess
+    private let cluster: ClientFactory
     private var progress: LoadProgress
-    private var refused: (count: Int, first: String?) = (0, nil)
+    private var failedWrites: (count: Int, first: String?) = (0, nil)
     private var expired = 0
 
     init(_ invocation: Invocation, _ manifest: BackupManifest) {
@@ -61,70 +61,76 @@ private struct RestoreRun {
         cluster = invocation.cluster
         progress = LoadProgress(
             "keys", total: manifest.keys, totalBytes: manifest.bytes,
-            isTerminal: console.errors.isTerminal, start: ProcessFacts.monotonicNanoseconds)
+            isTerminal: console.errors.isTerminal, start: CurrentProcess.monotonicNanoseconds)
     }
 
     mutating func run(_ files: [String], _ client: Client) async throws -> ExitCode {
         for path in files { try await restore(path, client) }
-        console.errors.write(progress.erasure)
-        let lost = manifest.keys - progress.files - expired
-        if let first = refused.first {
-            console.say("grepvine: failed to write \(BenchReport.grouped(refused.count)) keys: \(first)")
+        console.errors.write(progress.clearLineSequence)
+        let missing = manifest.keys - progress.itemCount - expired
+        if let first = failedWrites.first {
+            console.printMessage(
+                "grepvine: failed to write \(BenchReport.grouped(failedWrites.count)) keys:"
+                    + " \(first)"
+            )
         }
-        if lost > refused.count {
-            let (count, all) = (lost - refused.count, manifest.keys)
-            console.say(
+        if missing > failedWrites.count {
+            let (count, all) = (missing - failedWrites.count, manifest.keys)
+            console.printMessage(
                 "grepvine: \(BenchReport.grouped(count)) of \(BenchReport.grouped(all))"
                     + " keys are corrupt in the backup")
         }
         console.output.write(
-            "restored \(BenchReport.grouped(progress.files)) keys"
-                + " (\(ByteText.approximate(progress.bytes))), \(BenchReport.grouped(expired))"
-                + " expired, \(BenchReport.grouped(lost)) missing\n")
-        return lost == 0 ? .success : .partial
+            "restored \(BenchReport.grouped(progress.itemCount)) keys"
+                + " (\(ByteSizeFormat.approximate(progress.bytes))),"
+                + " \(BenchReport.grouped(expired))"
+                + " expired, \(BenchReport.grouped(missing)) missing\n")
+        return missing == 0 ? .success : .partial
     }
 
     private mutating func restore(_ path: String, _ client: Client) async throws {
-        let file = try explaining { () throws(StateError) in
+        let file = try withCommandError { () throws(DataDirectoryError) in
             try RecordFile(path, isCold: true, isBackup: true)
         }
         guard let file else { return }
         var records = file.records.records
         let level = level
         try await withThrowingTaskGroup(of: (size: Int, failure: Failure?).self) { group in
-            var (open, bytes) = (0, 0)
-            var isOver = false
-            while !isOver || open > 0 {
-                while !isOver, open == 0 || open < Self.mostKeys && bytes < Self.mostBytes {
+            var (inFlight, bytes) = (0, 0)
+            var isExhausted = false
+            while !isExhausted || inFlight > 0 {
+                while !isExhausted,
+                    inFlight == 0 || inFlight < Self.maxKeys && bytes < Self.maxBytes
+                {
                     guard let record = records.next()?.record else {
-                        isOver = true
+                        isExhausted = true
                         break
                     }
                     if let expiry = record.expiry, expiry <= SystemClock.now().wall {
                         expired += 1
                         continue
                     }
-                    open += 1
+                    inFlight += 1
                     bytes += record.value.count
                     group.addTask {
                         await (record.value.count, client.failure(writing: record, at: level))
                     }
                 }
                 guard let (size, failure) = try await group.next() else { continue }
-                open -= 1
+                inFlight -= 1
                 bytes -= size
-                if let failure { try note(failure) } else { progress.add(bytes: size) }
-                console.show(&progress)
+                if let failure { try recordFailure(failure) } else { progress.add(bytes: size) }
+                console.showProgress(&progress)
             }
         }
     }
 
     /// Counts a failed write. Throws if no node is reachable, since the remaining writes would fail
     /// too.
-    private mutating func note(_ failure: Failure) throws {
-        let stop = cluster.explained(failure)
-        guard stop.code != .unreachable else { throw stop }
-        refused = (refused.count + 1, refused.first ?? stop.message)
+    private mutating func recordFailure(_ failure: Failure) throws {
+        let commandError = cluster.commandError(failure)
+        guard commandError.code != .unreachable else { throw commandError }
+        failedWrites = (failedWrites.count + 1, failedWrites.first ?? commandError.message)
     }
 }
 
@@ -135,13 +141,13 @@ extension Client {
             // that refers to them.
             let now = Version(
                 clock: HybridClock(SystemClock.wall()), origin: UInt64.random(in: .min ... .max))
-            let list = LongList.folded(
+            let list = ChunkedList.splitIntoChunks(
                 StoredValue(record.value, record.contentType), of: record.key, under: now,
-                size: NodeLimits().listPiece)
-            for piece in list?.pieces ?? [] {
-                try await setPatiently(piece.key, piece.text, piece.contentType, at: level)
+                size: NodeLimits().chunkSize)
+            for piece in list?.chunks ?? [] {
+                try await setWithRetries(piece.key, piece.text, piece.contentType, at: level)
             }
-            try await setPatiently(
+            try await setWithRetries(
                 record.key, list?.value.bytes ?? record.value,
                 list?.value.contentType ?? record.contentType,
                 expiration: record.expiry.map(Expiration.at) ?? .never, at: level)

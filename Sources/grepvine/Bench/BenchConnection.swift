@@ -10,7 +10,7 @@ final class BenchConnection {
     private var scanner = ReplyScanner(.get, valueSize: 0)
     /// The scheduled send time of each operation in the batch, in monotonic nanoseconds.
     private var due: [Int64] = []
-    private var answered = 0
+    private var replyCount = 0
 
     init(to peer: SocketAddress) throws {
         connection = try Connection(to: peer)
@@ -19,24 +19,24 @@ final class BenchConnection {
     var descriptor: Int32 { connection.descriptor }
 
     /// Whether replies are outstanding.
-    var isBusy: Bool { answered < due.count }
+    var isBusy: Bool { replyCount < due.count }
 
     /// Whether commands are still buffered because the socket is not writable.
     var isBlocked: Bool { !connection.output.isEmpty }
 
     /// Whether the socket may hold more replies than the last read returned.
-    var mayHoldMore: Bool { connection.mayHoldMore }
+    var mayHoldMore: Bool { connection.mayHaveMoreInput }
 
     func finishConnecting() throws { try connection.finishConnecting() }
 
-    func prepare(_ plan: LoadGenerator.Plan) {
-        precondition(!isBusy, "round started with \(due.count - answered) replies outstanding")
+    func prepare(_ plan: LoadGenerator.RoundOptions) {
+        precondition(!isBusy, "round started with \(due.count - replyCount) replies outstanding")
         batch = CommandBatch(
             plan.operation, capacity: plan.pipeline, valueSize: plan.valueSize)
         scanner = ReplyScanner(plan.operation, valueSize: plan.valueSize)
         due.removeAll(keepingCapacity: true)
         due.reserveCapacity(plan.pipeline)
-        answered = 0
+        replyCount = 0
     }
 
     func send(
@@ -44,57 +44,59 @@ final class BenchConnection {
     ) throws {
         due.removeAll(keepingCapacity: true)
         for index in 0..<count { due.append(dueTime(index)) }
-        answered = 0
+        replyCount = 0
         connection.output.append(batch.fill(count, from: &keys))
         try flush()
     }
 
-    func advance(_ readiness: Readiness, now: Int64, into round: inout BenchRound) throws {
+    func advance(_ readiness: PollEvent, now: Int64, into round: inout BenchRound) throws {
         if readiness.isWritable { try flush() }
         guard readiness.isReadable || readiness.isHungUp else { return }
         switch connection.fill() {
-        case .read: try count(at: now, into: &round)
+        case .read: try countReplies(at: now, into: &round)
         case .wouldBlock, .full: break
-        case .closed: throw Stop("connection closed by the server", .unreachable)
+        case .closed: throw CommandError("connection closed by the server", .unreachable)
         case .failed(let code):
-            throw Stop("connection failed: \(String(cString: strerror(code)))", .unreachable)
+            throw CommandError(
+                "connection failed: \(String(cString: strerror(code)))", .unreachable)
         }
     }
 
     private func flush() throws {
         if case .failed(let code) = connection.flush() {
-            throw Stop("connection failed: \(String(cString: strerror(code)))", .unreachable)
+            throw CommandError(
+                "connection failed: \(String(cString: strerror(code)))", .unreachable)
         }
     }
 
-    private func count(at now: Int64, into round: inout BenchRound) throws {
+    private func countReplies(at now: Int64, into round: inout BenchRound) throws {
         var rest = UnsafeRawBufferPointer(connection.input.readable)
-        let whole = rest.count
+        let available = rest.count
         scan: while rest.count > 0 {
-            guard isBusy else { throw Stop("the server sent more replies than commands") }
+            guard isBusy else { throw CommandError("the server sent more replies than commands") }
             let length: Int
             switch scanner.reply(in: rest) {
             case .incomplete: break scan
-            case .broken: throw Stop("the server sent a malformed reply")
-            case .good(let size):
+            case .malformed: throw CommandError("the server sent a malformed reply")
+            case .expected(let size):
                 // Spot check: the first value of each batch must begin with its key.
-                if answered == 0, !isTrue(rest) { round.wrong += 1 }
+                if replyCount == 0, !hasExpectedValue(rest) { round.wrongValues += 1 }
                 length = size
             case .miss(let size):
                 round.misses += 1
                 length = size
-            case .bad(let size):
-                round.note(UnsafeRawBufferPointer(rebasing: rest[..<size]))
+            case .unexpected(let size):
+                round.recordError(UnsafeRawBufferPointer(rebasing: rest[..<size]))
                 length = size
             }
-            round.latencies.record(now - due[answered])
-            answered += 1
+            round.latencies.record(now - due[replyCount])
+            replyCount += 1
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
-        connection.input.consume(whole - rest.count)
+        connection.input.consume(available - rest.count)
     }
 
-    private func isTrue(_ reply: UnsafeRawBufferPointer) -> Bool {
+    private func hasExpectedValue(_ reply: UnsafeRawBufferPointer) -> Bool {
         guard let offset = scanner.valueOffset else { return true }
         let key = batch.key(of: 0)
         return memcmp(reply.baseAddress! + offset, key.baseAddress!, key.count) == 0

@@ -12,12 +12,12 @@ struct BenchKey {
     }
 
     /// Writes the 16 bytes of key `number` to `destination`.
-    static func write(_ number: Int, to place: UnsafeMutableRawPointer) {
+    static func write(_ number: Int, to destination: UnsafeMutableRawPointer) {
         let name = scatter(UInt64(number))
         digitPairs.withUnsafeBufferPointer { pairs in
             for index in 0..<8 {
                 let byte = Int(truncatingIfNeeded: name >> UInt64(8 * index) & 0xff)
-                place.storeBytes(
+                destination.storeBytes(
                     of: pairs[byte].littleEndian, toByteOffset: 2 * index, as: UInt16.self)
             }
         }

@@ -19,7 +19,7 @@ struct BenchResult: Sendable {
         // Bad replies are summed over all rounds, not taken from the median round alone.
         round.errors = rounds.reduce(0) { $0 + $1.errors }
         round.misses = rounds.reduce(0) { $0 + $1.misses }
-        round.wrong = rounds.reduce(0) { $0 + $1.wrong }
+        round.wrongValues = rounds.reduce(0) { $0 + $1.wrongValues }
     }
 
     /// Server CPU time per operation, in nanoseconds.
@@ -31,7 +31,7 @@ struct BenchResult: Sendable {
     var serverLoad: Double? { round.serverTime.map { Double($0) / Double(max(1, round.elapsed)) } }
 
     /// True if no reply was an error, a miss or the wrong value.
-    var isTrue: Bool { round.errors + round.misses + round.wrong == 0 }
+    var isErrorFree: Bool { round.errors + round.misses + round.wrongValues == 0 }
 
     /// Returns this result's throughput divided by that of `other`.
     func ratio(to other: BenchResult) -> Double {
@@ -59,10 +59,10 @@ enum BenchReport {
             grouped(Int(round.operationsPerSecond.rounded())),
             micros(round.latencies.quantile(0.5)), micros(round.latencies.quantile(0.95)),
             micros(round.latencies.quantile(0.99)),
-            micros(round.latencies.quantile(0.999)), micros(round.latencies.maximum),
+            micros(round.latencies.quantile(0.999)), micros(round.latencies.maxValue),
             result.serverTimePerOperation.map { grouped(Int($0.rounded())) } ?? "-",
             result.serverLoad.map(percent) ?? "-", percent(result.clientLoad),
-            "\(round.misses)", "\(round.errors)", "\(round.wrong)",
+            "\(round.misses)", "\(round.errors)", "\(round.wrongValues)",
         ]
     }
 
@@ -74,17 +74,17 @@ enum BenchReport {
         json.member("operationsPerSecond", round.operationsPerSecond)
         json.member("slowestRound", result.slowest)
         json.member("fastestRound", result.fastest)
-        for (name, share) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
-            json.member("\(name)Nanoseconds", round.latencies.quantile(share))
+        for (name, fraction) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
+            json.member("\(name)Nanoseconds", round.latencies.quantile(fraction))
         }
-        json.member("maxNanoseconds", round.latencies.maximum)
+        json.member("maxNanoseconds", round.latencies.maxValue)
         if let time = result.serverTimePerOperation {
             json.member("serverNanosecondsPerOperation", time)
         }
         if round.clientTime > 0 { json.member("clientLoad", result.clientLoad) }
         json.member("misses", round.misses)
         json.member("errors", round.errors)
-        json.member("wrong", round.wrong)
+        json.member("wrong", round.wrongValues)
     }
 
     /// Formats nanoseconds as microseconds, with one decimal below 100.
@@ -106,9 +106,11 @@ enum BenchReport {
 
     /// Formats a number with two decimals: 1.07.
     static func hundredths(_ number: Double) -> String {
-        let whole = Int((number * 100).rounded())
-        return "\(whole / 100)." + String(String(whole % 100 + 100).suffix(2))
+        let scaled = Int((number * 100).rounded())
+        return "\(scaled / 100)." + String(String(scaled % 100 + 100).suffix(2))
     }
 
-    private static func percent(_ share: Double) -> String { "\(Int((share * 100).rounded())) %" }
+    private static func percent(_ fraction: Double) -> String {
+        "\(Int((fraction * 100).rounded())) %"
+    }
 }

@@ -13,7 +13,7 @@ struct BenchRound: Sendable {
     /// The number of error replies and values of the wrong length.
     var errors = 0
     /// The number of checked values that did not belong to the requested key.
-    var wrong = 0
+    var wrongValues = 0
     private(set) var firstError: String?
 
     var operations: Int { Int(latencies.count) }
@@ -23,11 +23,11 @@ struct BenchRound: Sendable {
     }
 
     /// Counts an unexpected reply and keeps the first one for the report.
-    mutating func note(_ reply: UnsafeRawBufferPointer) {
-        note(firstError ?? String(decoding: reply.prefix(120), as: UTF8.self).trimmed)
+    mutating func recordError(_ reply: UnsafeRawBufferPointer) {
+        recordError(firstError ?? String(decoding: reply.prefix(120), as: UTF8.self).trimmed)
     }
 
-    mutating func note(_ error: String) {
+    mutating func recordError(_ error: String) {
         errors += 1
         if firstError == nil { firstError = error }
     }
@@ -37,7 +37,7 @@ struct BenchRound: Sendable {
         latencies.merge(other.latencies)
         misses += other.misses
         errors += other.errors
-        wrong += other.wrong
+        wrongValues += other.wrongValues
         firstError = firstError ?? other.firstError
     }
 

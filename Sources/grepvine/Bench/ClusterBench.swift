@@ -13,17 +13,17 @@ struct ClusterBench {
     }
 
     private let console: Console
-    private let values: Values
-    private let access: ClusterAccess
+    private let values: ResolvedSettings
+    private let access: ClientFactory
     private let workload: ClusterWorkload
     private let modes: [Mode]
 
-    init(_ invocation: Invocation) throws(Stop) {
+    init(_ invocation: Invocation) throws(CommandError) {
         console = invocation.console
         values = invocation.values
         for flag in ["rate", "pipeline", "server-pid"] {
             if case .flag = values[flag]?.origin {
-                throw Stop("--\(flag) requires --resp")
+                throw CommandError("--\(flag) requires --resp")
             }
         }
         access = invocation.cluster
@@ -37,14 +37,14 @@ struct ClusterBench {
     func run() async throws -> ExitCode {
         if !values.toggle("skip-load") {
             try await access.use { try await workload.load($0) }
-            console.say("loaded \(BenchReport.grouped(workload.keys)) keys")
+            console.printMessage("loaded \(BenchReport.grouped(workload.keys)) keys")
         }
         var results: [ClusterResult] = []
         for operation in values.texts("test").compactMap(BenchOperation.init) {
             results += try await measure(operation)
         }
         report(results)
-        return results.allSatisfy { $0.result.isTrue } ? .success : .negative
+        return results.allSatisfy { $0.result.isErrorFree } ? .success : .negative
     }
 
     private func measure(_ operation: BenchOperation) async throws -> [ClusterResult] {
@@ -60,7 +60,7 @@ struct ClusterBench {
             }
         }
         if let error = rounds.joined().lazy.compactMap(\.firstError).first {
-            console.say("first error: \(error)")
+            console.printMessage("first error: \(error)")
         }
         return zip(modes, rounds).map { mode, rounds in
             ClusterResult(mode: mode, result: BenchResult(operation, pipeline: 1, rounds))
@@ -71,7 +71,7 @@ struct ClusterBench {
         guard !values.toggle("json") else {
             return console.output.write(ClusterReport.json(results))
         }
-        console.say(
+        console.printMessage(
             "\(values.integer("clients")) concurrent requests,"
                 + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
                 + " consistency \(workload.level?.rawValue ?? "default"), median of"
@@ -96,11 +96,11 @@ struct ClusterWorkload: Sendable {
 
     /// Sets every key once.
     func load(_ client: Client) async throws {
-        let lanes = 128
+        let taskCount = 128
         try await withThrowingTaskGroup(of: Void.self) { group in
-            for lane in 0..<lanes {
+            for task in 0..<taskCount {
                 group.addTask {
-                    for number in stride(from: lane, to: keys, by: lanes) {
+                    for number in stride(from: task, to: keys, by: taskCount) {
                         let key = BenchKey.key(number)
                         try await client.set(key, value(of: key), consistency: level)
                     }
@@ -116,28 +116,28 @@ struct ClusterWorkload: Sendable {
     ) async throws -> BenchRound {
         // Warm up, so that topology discovery and connection setup are not measured.
         for number in 0..<min(keys, 64) { _ = try await client.get(BenchKey.key(number)) }
-        let start = ProcessFacts.monotonicNanoseconds
+        let start = CurrentProcess.monotonicNanoseconds
         let end = start + duration.wholeNanoseconds
         var round = await withTaskGroup(of: BenchRound.self) { group in
-            for lane in 0..<clients {
+            for task in 0..<clients {
                 group.addTask {
                     let draws = KeySequence.uniform(
-                        over: keys, seed: seed &* 1_000_003 &+ UInt64(lane))
-                    return await calls(operation, client, until: end, draws)
+                        over: keys, seed: seed &* 1_000_003 &+ UInt64(task))
+                    return await runRequests(operation, client, until: end, draws)
                 }
             }
             return await group.reduce(into: BenchRound()) { $0.merge($1) }
         }
-        round.elapsed = ProcessFacts.monotonicNanoseconds - start
+        round.elapsed = CurrentProcess.monotonicNanoseconds - start
         return round
     }
 
-    private func calls(
+    private func runRequests(
         _ operation: BenchOperation, _ client: Client, until end: Int64, _ keys: KeySequence
     ) async -> BenchRound {
         var round = BenchRound()
         var keys = keys
-        var now = ProcessFacts.monotonicNanoseconds
+        var now = CurrentProcess.monotonicNanoseconds
         while now < end {
             let key = BenchKey.key(keys.next())
             do throws(Failure) {
@@ -145,13 +145,13 @@ struct ClusterWorkload: Sendable {
                 case .get:
                     let entry = try await client.get(key, consistency: level)
                     if entry == nil { round.misses += 1 }
-                    if let entry, entry.value != value(of: key) { round.wrong += 1 }
+                    if let entry, entry.value != value(of: key) { round.wrongValues += 1 }
                 case .set: try await client.set(key, value(of: key), consistency: level)
                 }
             } catch {
-                round.note("\(error)")
+                round.recordError("\(error)")
             }
-            let after = ProcessFacts.monotonicNanoseconds
+            let after = CurrentProcess.monotonicNanoseconds
             round.latencies.record(after - now)
             now = after
         }
@@ -188,9 +188,9 @@ enum ClusterReport {
             BenchReport.grouped(Int(round.operationsPerSecond.rounded())),
             BenchReport.micros(latencies.quantile(0.5)),
             BenchReport.micros(latencies.quantile(0.95)),
-            BenchReport.micros(latencies.quantile(0.99)), BenchReport.micros(latencies.maximum),
+            BenchReport.micros(latencies.quantile(0.99)), BenchReport.micros(latencies.maxValue),
             change(line, among: all) ?? "-", "\(round.misses)", "\(round.errors)",
-            "\(round.wrong)",
+            "\(round.wrongValues)",
         ]
     }
 
@@ -201,9 +201,9 @@ enum ClusterReport {
                 $0.mode == .proxy && $0.result.operation == line.result.operation
             })
         else { return nil }
-        let through = Double(max(1, proxy.result.round.latencies.quantile(0.95)))
-        let straight = Double(line.result.round.latencies.quantile(0.95))
-        let percent = Int(((straight / through - 1) * 100).rounded())
+        let proxyLatency = Double(max(1, proxy.result.round.latencies.quantile(0.95)))
+        let directLatency = Double(line.result.round.latencies.quantile(0.95))
+        let percent = Int(((directLatency / proxyLatency - 1) * 100).rounded())
         return "\(percent > 0 ? "+" : "")\(percent) %"
     }
 

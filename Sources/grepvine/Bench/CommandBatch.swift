@@ -18,8 +18,8 @@ final class CommandBatch {
         self.operation = operation
         self.capacity = capacity
         let key = "$\(BenchKey.length)\r\n"
-        let head = operation == .get ? "*2\r\n$3\r\nGET\r\n\(key)" : "*3\r\n$3\r\nSET\r\n\(key)"
-        var command = Array(head.utf8)
+        let header = operation == .get ? "*2\r\n$3\r\nGET\r\n\(key)" : "*3\r\n$3\r\nSET\r\n\(key)"
+        var command = Array(header.utf8)
         keyOffset = command.count
         command += Array(repeating: UInt8(ascii: "0"), count: BenchKey.length) + Array("\r\n".utf8)
         if operation == .set {
@@ -41,13 +41,14 @@ final class CommandBatch {
     /// Writes the next `count` keys into the buffer and returns those commands. The bytes belong to
     /// the batch and are valid until the next fill.
     func fill(_ count: Int, from keys: inout KeySequence) -> UnsafeRawBufferPointer {
-        precondition(count <= capacity, "\(count) commands exceed the batch capacity of \(capacity)")
+        precondition(
+            count <= capacity, "\(count) commands exceed the batch capacity of \(capacity)")
         for slot in 0..<count {
-            let place = bytes.baseAddress! + slot * size
-            BenchKey.write(keys.next(), to: place + keyOffset)
+            let commandStart = bytes.baseAddress! + slot * size
+            BenchKey.write(keys.next(), to: commandStart + keyOffset)
             if let valueOffset {
-                (place + valueOffset).copyMemory(
-                    from: place + keyOffset, byteCount: BenchKey.length)
+                (commandStart + valueOffset).copyMemory(
+                    from: commandStart + keyOffset, byteCount: BenchKey.length)
             }
         }
         return UnsafeRawBufferPointer(rebasing: bytes[..<(count * size)])

@@ -4,24 +4,24 @@ import GrepvineDistCore
 /// Benchmarks grep through the Swift client, one query at a time. Each pattern is measured twice:
 /// counting all matching lines, and fetching the first 100 lines in key order.
 struct GrepBench {
-    private let access: ClusterAccess
+    private let access: ClientFactory
     private let console: Console
     private let patterns: [String]
-    private let longest: Duration
+    private let maxDuration: Duration
 
     /// Bounds on the number of runs per query.
-    private static let most = 200
-    private static let least = 5
+    private static let maxRuns = 200
+    private static let minRuns = 5
 
     init(_ invocation: Invocation) {
         access = invocation.cluster
         console = invocation.console
         patterns = invocation.values.texts("grep")
-        longest = .seconds(invocation.values.integer("seconds"))
+        maxDuration = .seconds(invocation.values.integer("seconds"))
     }
 
     /// The measurements from all runs of one query.
-    private struct Result {
+    private struct QueryMeasurements {
         var lines = 0
         var documents = 0
         var latency = LatencyHistogram()
@@ -41,7 +41,7 @@ struct GrepBench {
         for pattern in patterns {
             let (all, first) = try await access.use { client in
                 var query = GrepQuery(pattern)
-                query.output = .counts
+                query.output = .lineCounts
                 let all = try await measure(query, client)
                 query.output = .lines
                 query.limit = 100
@@ -60,13 +60,15 @@ struct GrepBench {
         return isComplete ? .success : .partial
     }
 
-    private func measure(_ query: GrepQuery, _ client: Client) async throws -> Result {
-        var result = Result()
-        let end = ProcessFacts.monotonicNanoseconds + longest.nanoseconds
+    private func measure(_ query: GrepQuery, _ client: Client) async throws -> QueryMeasurements {
+        var result = QueryMeasurements()
+        let end = CurrentProcess.monotonicNanoseconds + maxDuration.nanoseconds
         var runs = 0
-        while runs < Self.least || runs < Self.most && ProcessFacts.monotonicNanoseconds < end {
+        while runs < Self.minRuns
+            || runs < Self.maxRuns && CurrentProcess.monotonicNanoseconds < end
+        {
             (result.lines, result.documents) = (0, 0)
-            let start = ProcessFacts.monotonicNanoseconds
+            let start = CurrentProcess.monotonicNanoseconds
             for try await event in client.grep(query) {
                 switch event {
                 case .hit(let hit):
@@ -75,9 +77,9 @@ struct GrepBench {
                 case .summary(let summary): result.summary = summary
                 }
             }
-            result.latency.record(ProcessFacts.monotonicNanoseconds - start)
+            result.latency.record(CurrentProcess.monotonicNanoseconds - start)
             result.search.record(
-                Int64(clamping: result.summary.searches.map(\.work.nanoseconds).max() ?? 0))
+                Int64(clamping: result.summary.nodeStats.map(\.stats.nanoseconds).max() ?? 0))
             runs += 1
         }
         return result

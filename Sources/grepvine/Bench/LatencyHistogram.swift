@@ -9,43 +9,43 @@ struct LatencyHistogram: Sendable {
     private var counts = [UInt64](
         repeating: 0, count: (64 - LatencyHistogram.precision + 1) << LatencyHistogram.precision)
     private(set) var count: UInt64 = 0
-    private(set) var maximum: Int64 = 0
+    private(set) var maxValue: Int64 = 0
 
     /// Records a latency. Negative values, which a monotonic clock never produces, count as 0.
     mutating func record(_ nanoseconds: Int64, times: Int = 1) {
         let value = max(0, nanoseconds)
         counts[Self.bucket(of: value)] += UInt64(times)
         count += UInt64(times)
-        maximum = max(maximum, value)
+        maxValue = max(maxValue, value)
     }
 
     mutating func merge(_ other: LatencyHistogram) {
         for index in counts.indices { counts[index] += other.counts[index] }
         count += other.count
-        maximum = max(maximum, other.maximum)
+        maxValue = max(maxValue, other.maxValue)
     }
 
     /// Returns the latency at quantile `fraction` (0 to 1), or 0 if nothing was recorded.
-    func quantile(_ share: Double) -> Int64 {
+    func quantile(_ fraction: Double) -> Int64 {
         guard count > 0 else { return 0 }
-        let rank = max(1, UInt64((share * Double(count)).rounded(.up)))
+        let rank = max(1, UInt64((fraction * Double(count)).rounded(.up)))
         var seen: UInt64 = 0
         for (bucket, inBucket) in counts.enumerated() {
             seen += inBucket
-            if seen >= rank { return min(maximum, Self.middle(of: bucket)) }
+            if seen >= rank { return min(maxValue, Self.midpoint(of: bucket)) }
         }
-        return maximum
+        return maxValue
     }
 
     private static func bucket(of value: Int64) -> Int {
-        let octave = max(0, 63 - precision - value.leadingZeroBitCount)
-        return octave << precision + Int(value >> Int64(octave))
+        let exponent = max(0, 63 - precision - value.leadingZeroBitCount)
+        return exponent << precision + Int(value >> Int64(exponent))
     }
 
-    private static func middle(of bucket: Int) -> Int64 {
+    private static func midpoint(of bucket: Int) -> Int64 {
         guard bucket >= linear << 1 else { return Int64(bucket) }
-        let octave = bucket >> precision - 1
-        let floor = Int64(bucket - octave << precision) << Int64(octave)
-        return floor + (1 << Int64(octave)) / 2
+        let exponent = bucket >> precision - 1
+        let floor = Int64(bucket - exponent << precision) << Int64(exponent)
+        return floor + (1 << Int64(exponent)) / 2
     }
 }

@@ -6,7 +6,7 @@ import GrepvineTransport
 /// pre-encoded commands and one read and write per batch, so that the server is the bottleneck.
 struct LoadGenerator: ~Copyable {
     /// The parameters of one benchmark round.
-    struct Plan {
+    struct RoundOptions {
         var operation: BenchOperation
         var pipeline: Int
         var valueSize: Int
@@ -20,28 +20,28 @@ struct LoadGenerator: ~Copyable {
     private let connections: [BenchConnection]
     private let poller: Poller
     /// The maximum wait for an outstanding reply or a connection, in nanoseconds.
-    private let patience: Int64
+    private let timeout: Int64
 
     /// Opens `count` connections to a server and returns once all are established.
     static func connected(
-        to address: Address, connections count: Int, patience: Duration
+        to address: Address, connections count: Int, timeout: Duration
     ) throws -> LoadGenerator {
         guard let target = try Resolver.resolve(address).first else {
-            throw Stop("\(address): no such host", .unreachable)
+            throw CommandError("\(address): no such host", .unreachable)
         }
         let connections = try (0..<count).map { _ in try BenchConnection(to: target) }
         let generator = LoadGenerator(
-            connections: connections, poller: try Poller(), patience: patience.wholeNanoseconds)
+            connections: connections, poller: try Poller(), timeout: timeout.wholeNanoseconds)
         try generator.finishConnecting(address)
         return generator
     }
 
     private init(
-        connections: [BenchConnection], poller: consuming Poller, patience: Int64
+        connections: [BenchConnection], poller: consuming Poller, timeout: Int64
     ) {
         self.connections = connections
         self.poller = poller
-        self.patience = patience
+        self.timeout = timeout
     }
 
     private borrowing func finishConnecting(_ address: Address) throws {
@@ -50,89 +50,92 @@ struct LoadGenerator: ~Copyable {
         }
         var waiting = connections.count
         while waiting > 0 {
-            let ready = try poller.wait(timeout: .nanoseconds(patience))
-            guard ready > 0 else { throw Stop("timed out connecting to \(address)", .unreachable) }
+            let ready = try poller.wait(timeout: .nanoseconds(timeout))
+            guard ready > 0 else {
+                throw CommandError("timed out connecting to \(address)", .unreachable)
+            }
             for event in 0..<ready {
                 let token = poller[event].token
                 let connection = connections[Int(token)]
                 do {
                     try connection.finishConnecting()
                 } catch {
-                    throw Stop("\(error)", .unreachable)
+                    throw CommandError("\(error)", .unreachable)
                 }
                 try poller.modify(
-                    connection.descriptor, token: token, interest: [.read, .edges])
+                    connection.descriptor, token: token, interest: [.read, .edgeTriggered])
                 waiting -= 1
             }
         }
     }
 
     /// Runs one round, consuming keys from `keys`.
-    borrowing func run(_ plan: Plan, keys: inout KeySequence) throws -> BenchRound {
+    borrowing func run(_ plan: RoundOptions, keys: inout KeySequence) throws -> BenchRound {
         var round = BenchRound()
-        let pace = Pace(plan, start: ProcessFacts.monotonicNanoseconds)
+        let schedule = SendSchedule(plan, start: CurrentProcess.monotonicNanoseconds)
         for connection in connections { connection.prepare(plan) }
         // A short time slice keeps this thread's own scheduling delay out of the measured latency.
         grepvine_shorten_time_slice()
-        let ownTime = ProcessorTime.ofThisThread
+        let ownTime = CPUTime.ofThisThread
         var issued = 0
-        var idle = Ring(upTo: connections.count)
-        var now = pace.start
+        var idle = IdleConnectionQueue(upTo: connections.count)
+        var now = schedule.start
         var lastReply = now
         while true {
-            while idle.count > 0, !pace.isOver(at: now) {
-                let count = min(pace.due(at: now) - issued, plan.pipeline, keys.remaining)
+            while idle.count > 0, !schedule.isOver(at: now) {
+                let count = min(schedule.due(at: now) - issued, plan.pipeline, keys.remaining)
                 guard count > 0 else { break }
                 let index = idle.removeFirst()
                 try connections[index].send(
-                    count, due: { pace.dueTime(of: issued + $0, now: now) }, from: &keys)
+                    count, due: { schedule.dueTime(of: issued + $0, now: now) }, from: &keys)
                 issued += count
-                try watch(index)
+                try updateWriteInterest(index)
             }
-            let isQuiet = idle.count == connections.count
-            if isQuiet, pace.isOver(at: now) || keys.remaining == 0 { break }
+            let isIdle = idle.count == connections.count
+            if isIdle, schedule.isOver(at: now) || keys.remaining == 0 { break }
             let ready = try poller.wait(
-                timeout: pace.wait(at: now, issued: issued, canSend: idle.count > 0),
+                timeout: schedule.wait(at: now, issued: issued, canSend: idle.count > 0),
                 isExact: true)
-            now = ProcessFacts.monotonicNanoseconds
+            now = CurrentProcess.monotonicNanoseconds
             if ready > 0 { lastReply = now }
-            guard isQuiet || now - lastReply < patience else {
-                throw Stop("timed out waiting for a reply from the server", .unreachable)
+            guard isIdle || now - lastReply < timeout else {
+                throw CommandError("timed out waiting for a reply from the server", .unreachable)
             }
             for event in 0..<ready {
                 let index = Int(poller[event].token)
                 let wasBusy = connections[index].isBusy
                 try connections[index].advance(poller[event], now: now, into: &round)
-                if connections[index].mayHoldMore || poller[event].isEnding { try ask(index) }
+                if connections[index].mayHoldMore || poller[event].isReadClosed { try rearm(index) }
                 if wasBusy, !connections[index].isBusy { idle.append(index) }
-                try watch(index)
+                try updateWriteInterest(index)
             }
         }
-        round.elapsed = now - pace.start
-        round.clientTime = ProcessorTime.ofThisThread - ownTime
+        round.elapsed = now - schedule.start
+        round.clientTime = CPUTime.ofThisThread - ownTime
         return round
     }
 
     /// Subscribes to write events only while the connection has pending output.
-    private borrowing func watch(_ index: Int) throws {
+    private borrowing func updateWriteInterest(_ index: Int) throws {
         let connection = connections[index]
         guard connection.isBlocked != connection.isWatchedForWriting else { return }
         connection.isWatchedForWriting = connection.isBlocked
-        try ask(index)
+        try rearm(index)
     }
 
     /// Re-arms the edge-triggered registration, so that the poller reports existing readiness
     /// again.
-    private borrowing func ask(_ index: Int) throws {
+    private borrowing func rearm(_ index: Int) throws {
         let connection = connections[index]
         try poller.modify(
             connection.descriptor, token: UInt64(index),
-            interest: connection.isBlocked ? [.read, .write, .edges] : [.read, .edges])
+            interest: connection.isBlocked
+                ? [.read, .write, .edgeTriggered] : [.read, .edgeTriggered])
     }
 }
 
 /// A FIFO ring buffer of the indexes of idle connections, so that all connections get equal use.
-private struct Ring {
+private struct IdleConnectionQueue {
     private var slots: [Int]
     private var head = 0
     private(set) var count: Int
@@ -157,12 +160,12 @@ private struct Ring {
 }
 
 /// Computes when each operation of a round is due to be sent, and when the round ends.
-private struct Pace {
+private struct SendSchedule {
     let start: Int64
     private let end: Int64?
     private let rate: Int?
 
-    init(_ plan: LoadGenerator.Plan, start: Int64) {
+    init(_ plan: LoadGenerator.RoundOptions, start: Int64) {
         self.start = start
         end = plan.duration.map { start + $0.wholeNanoseconds }
         rate = plan.rate

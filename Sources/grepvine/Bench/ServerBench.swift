@@ -9,28 +9,29 @@ struct ServerBench {
         let process: Int?
         let generator: LoadGenerator
 
-        init(_ address: Address, process: Int?, _ values: Values) throws {
-            if let process, ProcessorTime.used(by: process) == nil {
-                throw Stop("--server-pid: cannot read the CPU time of process \(process)")
+        init(_ address: Address, process: Int?, _ values: ResolvedSettings) throws {
+            if let process, CPUTime.used(by: process) == nil {
+                throw CommandError("--server-pid: cannot read the CPU time of process \(process)")
             }
             self.address = address
             self.process = process
             generator = try .connected(
                 to: address, connections: values.integer("clients"),
-                patience: values.duration("timeout"))
+                timeout: values.duration("timeout"))
         }
 
-        func run(_ plan: LoadGenerator.Plan, _ keys: inout KeySequence) throws -> BenchRound {
-            let before = process.flatMap(ProcessorTime.used)
+        func run(_ plan: LoadGenerator.RoundOptions, _ keys: inout KeySequence) throws -> BenchRound
+        {
+            let before = process.flatMap(CPUTime.used)
             var round = try generator.run(plan, keys: &keys)
-            if let before, let after = process.flatMap(ProcessorTime.used) {
+            if let before, let after = process.flatMap(CPUTime.used) {
                 round.serverTime = after - before
             }
             return round
         }
     }
 
-    private let values: Values
+    private let values: ResolvedSettings
     private let console: Console
     private let keys: Int
 
@@ -50,14 +51,14 @@ struct ServerBench {
             }
         }
         report(groups)
-        return groups.joined().allSatisfy(\.result.isTrue) ? .success : .negative
+        return groups.joined().allSatisfy(\.result.isErrorFree) ? .success : .negative
     }
 
     private func targets() throws -> [Target] {
         let addresses = values.addresses("resp")
         let processes = values.integers("server-pid")
         guard processes.isEmpty || processes.count == addresses.count else {
-            throw Stop(
+            throw CommandError(
                 "--server-pid lists \(processes.count) processes, but --resp lists"
                     + " \(addresses.count) servers")
         }
@@ -69,13 +70,13 @@ struct ServerBench {
     /// Sets every key once, so that reads do not miss.
     private func load(_ target: Target) throws {
         var all = KeySequence.each(of: keys)
-        let plan = LoadGenerator.Plan(
+        let plan = LoadGenerator.RoundOptions(
             operation: .set, pipeline: 64, valueSize: values.integer("size"))
         let round = try target.run(plan, &all)
         guard round.errors == 0 else {
-            throw Stop("\(target.address) rejected a write: \(round.firstError ?? "")")
+            throw CommandError("\(target.address) rejected a write: \(round.firstError ?? "")")
         }
-        console.say(
+        console.printMessage(
             "loaded \(BenchReport.grouped(keys)) keys into \(target.address) in "
                 + "\(BenchReport.grouped(Int(round.elapsed / 1_000_000))) ms")
     }
@@ -84,7 +85,7 @@ struct ServerBench {
     private func measure(
         _ operation: BenchOperation, _ pipeline: Int, _ targets: [Target]
     ) throws -> [ServerResult] {
-        let plan = LoadGenerator.Plan(
+        let plan = LoadGenerator.RoundOptions(
             operation: operation, pipeline: pipeline, valueSize: values.integer("size"),
             rate: values.optionalInteger("rate"), duration: .seconds(values.integer("seconds")))
         let seed = UInt64(values.integer("seed"))
@@ -97,7 +98,7 @@ struct ServerBench {
         }
         return targets.enumerated().map { index, target in
             if let error = rounds[index].lazy.compactMap(\.firstError).first {
-                console.say("first error reply from \(target.address): \(error)")
+                console.printMessage("first error reply from \(target.address): \(error)")
             }
             let result = BenchResult(operation, pipeline: pipeline, rounds[index])
             return ServerResult(address: target.address, result: result)
@@ -110,7 +111,7 @@ struct ServerBench {
         }
         let rate = values.optionalInteger("rate").map { "\(BenchReport.grouped($0)) ops/s" }
         let addresses = values.addresses("resp").map { "\($0)" }.joined(separator: " and ")
-        console.say(
+        console.printMessage(
             "\(addresses), \(values.integer("clients")) connections,"
                 + " \(BenchReport.grouped(keys)) keys, \(values.integer("size"))-byte values,"
                 + " \(rate ?? "no rate limit"), median of \(values.integer("rounds")) ×"

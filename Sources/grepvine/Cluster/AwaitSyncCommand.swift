@@ -16,7 +16,7 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         return try await invocation.cluster.use { client in
-            var wait = SyncWait(client, invocation.console, limit: values.duration("timeout"))
+            var wait = SyncWaiter(client, invocation.console, timeout: values.duration("timeout"))
             let isDone = try await wait.run()
             wait.print(json: values.toggle("json"), isDone: isDone)
             return isDone ? .success : .negative
@@ -25,9 +25,9 @@ extension Command {
 }
 
 /// Polls all members until the data that each held at the start is known to be on all replicas.
-private struct SyncWait {
+private struct SyncWaiter {
     /// The synchronisation state that one member last reported.
-    private struct Node {
+    private struct NodeSyncState {
         let name: String
         /// Nil if the member did not reply.
         let report: RepairReport?
@@ -36,63 +36,63 @@ private struct SyncWait {
 
     private let client: Client
     private let console: Console
-    private let limit: Duration
-    private let began = ContinuousClock.now
+    private let timeout: Duration
+    private let startedAt = ContinuousClock.now
     /// The latest state of each member.
-    private var nodes: [Node] = []
-    private var line = ChangingLine()
+    private var nodes: [NodeSyncState] = []
+    private var throttle = ProgressThrottle()
     /// Names of live nodes that are visible in gossip but are not cluster members.
-    private var strays: [String]?
+    private var nonMembers: [String]?
 
-    init(_ client: Client, _ console: Console, limit: Duration) {
+    init(_ client: Client, _ console: Console, timeout: Duration) {
         self.client = client
         self.console = console
-        self.limit = limit
+        self.timeout = timeout
     }
 
     /// Polls until all members are in sync. Returns false on timeout.
     mutating func run() async throws -> Bool {
         while true {
-            try await ask()
+            try await poll()
             if nodes.allSatisfy(\.isInSync) { return true }
-            guard elapsed < limit else { return false }
-            if let text = line.line(progress, at: elapsed) { console.say(text) }
-            try await Task.sleep(for: min(.milliseconds(200), limit - elapsed))
+            guard elapsed < timeout else { return false }
+            if let text = throttle.textIfDue(progress, at: elapsed) { console.printMessage(text) }
+            try await Task.sleep(for: min(.milliseconds(200), timeout - elapsed))
         }
     }
 
-    private var elapsed: Duration { began.duration(to: .now) }
+    private var elapsed: Duration { startedAt.duration(to: .now) }
 
     /// Fetches each member's repair report, and starts anti-entropy on those not yet known to be in
     /// sync.
-    private mutating func ask() async throws {
-        var answers: [Node] = []
-        let roll = try await Roll.call(client)
-        if strays == nil {
-            for remark in roll.remarks { console.say("grepvine: \(remark)") }
-            strays = roll.strays.map(\.name)
+    private mutating func poll() async throws {
+        var states: [NodeSyncState] = []
+        let memberList = try await MemberList.fetch(client)
+        if nonMembers == nil {
+            for warning in memberList.warnings { console.printMessage("grepvine: \(warning)") }
+            nonMembers = memberList.nonMembers.map(\.name)
         }
-        for member in roll.members {
+        for member in memberList.members {
             let wasInSync = nodes.first { $0.name == member.name }?.isInSync ?? false
-            let request = RepairRequest(starts: !wasInSync)
+            let request = RepairRequest(startsRepair: !wasInSync)
             // The reported age is relative to the reply, which is later than this, so the check is
             // conservative.
-            let asked = elapsed
+            let requestedAt = elapsed
             let report = try? await client.repair(request, of: member.address)
-            let isProven = report?.oldestProof.map { $0 < asked } ?? false
-            answers.append(
-                Node(
+            let isProven = report?.maxTimeSinceReplicated.map { $0 < requestedAt } ?? false
+            states.append(
+                NodeSyncState(
                     name: member.name, report: report,
                     isInSync: isProven && report?.recovering == 0))
         }
-        nodes = answers
+        nodes = states
     }
 
     private var progress: String {
         nodes.map { "\($0.name): \(state(of: $0))" }.joined(separator: "; ")
     }
 
-    private func state(of node: Node) -> String {
+    private func state(of node: NodeSyncState) -> String {
         guard let report = node.report else { return "not responding" }
         if node.isInSync { return "in sync" }
         var parts: [String] = []
@@ -107,7 +107,7 @@ private struct SyncWait {
 
     func print(json: Bool, isDone: Bool) {
         if json {
-            let line = JSONWriter.line { json in
+            let output = JSONWriter.line { json in
                 json.member("inSync", isDone)
                 json.member("milliseconds", elapsed.wholeMilliseconds)
                 json.objects("nodes", of: nodes) { json, node in
@@ -115,14 +115,14 @@ private struct SyncWait {
                     json.member("inSync", node.isInSync)
                     json.member("state", state(of: node))
                 }
-                json.member("nonMembers", strays ?? [])
+                json.member("nonMembers", nonMembers ?? [])
             }
-            console.output.write(line)
+            console.output.write(output)
         } else if isDone {
             console.output.write(
                 "in sync: all earlier writes have reached all of their replicas\n")
         } else {
-            console.output.write("not in sync after \(limit): \(progress)\n")
+            console.output.write("not in sync after \(timeout): \(progress)\n")
         }
     }
 }

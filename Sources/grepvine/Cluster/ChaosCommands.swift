@@ -5,27 +5,27 @@ import GrepvineTransport
 /// The fault injection commands. Each goes to one node, which applies the faults to its own
 /// internode traffic, and prints the faults then active.
 extension Command {
-    private static let scope =
+    private static let scopeHelp =
         "Faults apply only at the node given by --server, to its gossip and data traffic"
-            + " with other nodes. Client traffic is never affected. The node must have been"
-            + " started with --enable-chaos."
+        + " with other nodes. Client traffic is never affected. The node must have been"
+        + " started with --enable-chaos."
 
     static let chaosSet = Command(
         "chaos set", summary: "Drop, delay or duplicate messages between nodes.",
         details: [
             "The new rule replaces any earlier one for the same peer and direction. A"
                 + " rule for one peer takes precedence over a rule for all peers.",
-            scope,
+            scopeHelp,
         ]
     ) { invocation in
         let values = invocation.values
-        var faults = Faults()
-        faults.drop = values.chance("drop")
-        faults.duplicate = values.chance("duplicate")
+        var faults = LinkFaults()
+        faults.drop = values.probability("drop")
+        faults.duplicate = values.probability("duplicate")
         faults.delay = values.duration("delay")
         faults.jitter = values.duration("jitter")
         guard faults != .none else {
-            throw Stop("no fault given; use --drop, --delay, --jitter or --duplicate")
+            throw CommandError("no fault given; use --drop, --delay, --jitter or --duplicate")
         }
         return try await invocation.set(faults)
     }
@@ -36,19 +36,19 @@ extension Command {
             "All messages are silently dropped and no connections are established. The"
                 + " peer is not notified; running the command on one of two nodes is enough to"
                 + " block both directions.",
-            scope,
+            scopeHelp,
         ]
     ) { invocation in
-        var faults = Faults()
+        var faults = LinkFaults()
         faults.isCut = true
         return try await invocation.set(faults)
     }
 
     static let chaosShow = Command(
         "chaos show", summary: "Show the active faults and how many messages they affected.",
-        details: [scope]
+        details: [scopeHelp]
     ) { invocation in
-        try await invocation.ask(.show)
+        try await invocation.send(.show)
     }
 
     static let chaosHeal = Command(
@@ -56,10 +56,10 @@ extension Command {
         details: [
             "Messages that are already delayed are still delivered on schedule. Without"
                 + " --peer, all rules are removed; with it, rules for all peers remain.",
-            scope,
+            scopeHelp,
         ]
     ) { invocation in
-        try await invocation.ask(.heal(peer: invocation.peer))
+        try await invocation.send(.heal(peer: invocation.peer))
     }
 }
 
@@ -70,36 +70,36 @@ extension Invocation {
         return name == "all" ? nil : name
     }
 
-    fileprivate func set(_ faults: Faults) async throws -> ExitCode {
+    fileprivate func set(_ faults: LinkFaults) async throws -> ExitCode {
         let directions: ChaosDirections =
             switch values.text("direction") {
             case "in": .incoming
             case "out": .outgoing
             default: .both
             }
-        return try await ask(
-            .set(faults, peer: peer, directions, lasting: values.optionalDuration("for")))
+        return try await send(
+            .set(faults, peer: peer, directions, duration: values.optionalDuration("for")))
     }
 
-    fileprivate func ask(_ request: ChaosRequest) async throws -> ExitCode {
+    fileprivate func send(_ request: ChaosRequest) async throws -> ExitCode {
         let report = try await cluster.proxied.use { try await $0.chaos(request) }
         console.output.write(
-            values.toggle("json") ? ChaosListing.json(report) : ChaosListing.table(report))
+            values.toggle("json") ? ChaosFormatter.json(report) : ChaosFormatter.table(report))
         return .success
     }
 }
 
 /// Formats a node's injected faults as a table or JSON.
-enum ChaosListing {
+enum ChaosFormatter {
     static func table(_ report: ChaosReport) -> String {
         let counts = report.counts
-        let done =
+        let totals =
             "dropped \(counts.dropped), delayed \(counts.delayed), duplicated"
-                + " \(counts.duplicated), overflowed \(counts.overflowed), queued"
-                + " \(counts.heldBytes) bytes\n"
-        guard !report.rules.isEmpty else { return "no faults\n" + done }
+            + " \(counts.duplicated), overflowed \(counts.overflowed), queued"
+            + " \(counts.heldBytes) bytes\n"
+        guard !report.rules.isEmpty else { return "no faults\n" + totals }
         let columns = ["peer", "direction", "drop", "duplicate", "delay", "jitter", "remaining"]
-        return TextTable.text([columns] + report.rules.map(row), leftAligned: 2) + done
+        return TextTable.text([columns] + report.rules.map(row), leftAligned: 2) + totals
     }
 
     private static func row(_ rule: ChaosRule) -> [String] {

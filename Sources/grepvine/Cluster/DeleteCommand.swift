@@ -15,47 +15,47 @@ extension Command {
         var deletion = KeyDeletion(
             invocation.cluster, level: values.consistency("consistency"),
             version: try values.version("retrying"))
-        let choosesByName = values.word("prefix") != nil || !values.words("glob").isEmpty
-        guard choosesByName != !invocation.arguments.isEmpty else {
-            throw Stop(
-                choosesByName
+        let selectsByPattern = values.rawValue("prefix") != nil || !values.rawValues("glob").isEmpty
+        guard selectsByPattern != !invocation.arguments.isEmpty else {
+            throw CommandError(
+                selectsByPattern
                     ? "keys cannot be combined with --prefix or --glob"
                     : "no key given; usage: grepvine del [FLAGS] KEY…")
         }
-        guard values.word("prefix")?.isEmpty != true else {
-            throw Stop("--prefix must not be empty; use --glob '*' to delete all keys")
+        guard values.rawValue("prefix")?.isEmpty != true else {
+            throw CommandError("--prefix must not be empty; use --glob '*' to delete all keys")
         }
         guard deletion.version == nil || invocation.arguments.count == 1 else {
-            throw Stop("--retrying requires exactly one key")
+            throw CommandError("--retrying requires exactly one key")
         }
-        guard choosesByName else {
+        guard selectsByPattern else {
             let keys = invocation.arguments.map { Key($0.bytes) }
             try await invocation.cluster.use { await deletion.run(keys, $0) }
             return try deletion.report(to: invocation.console)
         }
-        var pages = try KeyPages(values)
+        var pages = try KeyPager(values)
         guard values.toggle("yes") else {
-            return try await invocation.countOnly(&pages)
+            return try await invocation.dryRun(&pages)
         }
         try await invocation.cluster.use { client in
-            while !pages.isOver, deletion.end == nil {
+            while !pages.isFinished, deletion.abortError == nil {
                 await deletion.run(try await pages.next(client), client)
             }
         }
-        let verdict = pages.verdict(found: true)
-        for message in verdict.messages { invocation.console.say("grepvine: \(message)") }
+        let outcome = pages.outcome(found: true)
+        for message in outcome.messages { invocation.console.printMessage("grepvine: \(message)") }
         let code = try deletion.report(to: invocation.console)
-        return verdict.code == .partial ? .partial : code
+        return outcome.code == .partial ? .partial : code
     }
 }
 
 extension Invocation {
     /// Reports how many keys would be deleted, without deleting them.
-    fileprivate func countOnly(_ pages: inout KeyPages) async throws -> ExitCode {
+    fileprivate func dryRun(_ pages: inout KeyPager) async throws -> ExitCode {
         var pages = pages
         let count = try await cluster.use { client in
             var count = 0
-            while !pages.isOver { count += try await pages.next(client).count }
+            while !pages.isFinished { count += try await pages.next(client).count }
             return count
         }
         guard count > 0 else {
@@ -63,7 +63,7 @@ extension Invocation {
             return .negative
         }
         let keys = count == 1 ? "key" : "keys"
-        throw Stop(
+        throw CommandError(
             "\(BenchReport.grouped(count)) \(keys) would be deleted; nothing was deleted;"
                 + " use --yes to confirm"
         )
@@ -72,19 +72,19 @@ extension Invocation {
 
 /// Deletes keys concurrently and collects the failures.
 struct KeyDeletion {
-    private let cluster: ClusterAccess
+    private let cluster: ClientFactory
     let level: Consistency?
     /// The version of an earlier attempt that is being retried (`--retrying`).
     let version: Version?
     private(set) var deleted = 0
-    private(set) var failures: [(key: Key, error: Stop)] = []
+    private(set) var failures: [(key: Key, error: CommandError)] = []
     /// Set once no node is reachable; no further deletes are started.
-    private(set) var end: Stop?
+    private(set) var abortError: CommandError?
 
-    private static let window = 64
-    private static let named = 20
+    private static let maxInFlight = 64
+    private static let maxListedFailures = 20
 
-    init(_ cluster: ClusterAccess, level: Consistency?, version: Version?) {
+    init(_ cluster: ClientFactory, level: Consistency?, version: Version?) {
         self.cluster = cluster
         self.level = level
         self.version = version
@@ -95,10 +95,10 @@ struct KeyDeletion {
         // A key that is given twice is deleted once.
         var waiting = Set(keys).sorted()[...]
         await withTaskGroup(of: (Key, Result<Bool, Failure>).self) { group in
-            var open = 0
+            var inFlight = 0
             while true {
-                while open < Self.window, end == nil, let key = waiting.popFirst() {
-                    open += 1
+                while inFlight < Self.maxInFlight, abortError == nil, let key = waiting.popFirst() {
+                    inFlight += 1
                     group.addTask {
                         do throws(Failure) {
                             let receipt = try await client.delete(
@@ -110,33 +110,36 @@ struct KeyDeletion {
                     }
                 }
                 guard let (key, result) = await group.next() else { return }
-                open -= 1
-                note(key, result)
+                inFlight -= 1
+                record(key, result)
             }
         }
     }
 
-    private mutating func note(_ key: Key, _ result: Result<Bool, Failure>) {
+    private mutating func record(_ key: Key, _ result: Result<Bool, Failure>) {
         switch result {
         case .success(let existed): deleted += existed ? 1 : 0
         case .failure(let failure):
-            let stop = end ?? cluster.explained(failure)
-            failures.append((key, stop))
-            if stop.code == .unreachable { end = stop }
+            let commandError = abortError ?? cluster.commandError(failure)
+            failures.append((key, commandError))
+            if commandError.code == .unreachable { abortError = commandError }
         }
     }
 
     /// Prints the number of deleted keys and any failures, and returns the exit code.
-    func report(to console: Console) throws(Stop) -> ExitCode {
-        if deleted == 0, let (_, stop) = failures.first, failures.count == 1 { throw stop }
+    func report(to console: Console) throws(CommandError) -> ExitCode {
+        if deleted == 0, let (_, commandError) = failures.first, failures.count == 1 {
+            throw commandError
+        }
         console.output.write("\(deleted)\n")
         guard !failures.isEmpty else { return deleted > 0 ? .success : .negative }
-        for (key, stop) in failures.prefix(Self.named) {
-            console.say("grepvine: \(key): \(stop.message)")
+        for (key, commandError) in failures.prefix(Self.maxListedFailures) {
+            console.printMessage("grepvine: \(key): \(commandError.message)")
         }
-        if failures.count > Self.named {
-            console.say("grepvine: \(failures.count - Self.named) more keys were not deleted")
+        if failures.count > Self.maxListedFailures {
+            console.printMessage(
+                "grepvine: \(failures.count - Self.maxListedFailures) more keys were not deleted")
         }
-        return end == nil ? .partial : .unreachable
+        return abortError == nil ? .partial : .unreachable
     }
 }

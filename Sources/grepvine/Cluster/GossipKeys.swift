@@ -6,14 +6,16 @@ import GrepvineTransport
 enum GossipKeys {
     /// Returns the keys from `--gossip-key` and `--gossip-key-file`, primary key first; empty if
     /// neither is set.
-    static func configured(_ values: Values, _ console: Console) throws(Stop) -> [SecretKey] {
+    static func configured(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
+        -> [SecretKey]
+    {
         var keys =
             values.optionalText("gossip-key").flatMap { SecretKey(text: $0) }.map { [$0] } ?? []
-        guard let path = values.word("gossip-key-file") else { return keys }
-        let more = try inFile(path, console)
+        guard let path = values.rawValue("gossip-key-file") else { return keys }
+        let more = try readKeys(path, console)
         keys += more.filter { !keys.contains($0) }
         guard !more.isEmpty, keys.count <= Keyring.capacity, Set(keys).count == keys.count else {
-            throw Stop(
+            throw CommandError(
                 "\(path): found \(more.count) keys; expected 1 to \(Keyring.capacity)"
                     + " distinct keys, one per line, including any --gossip-key")
         }
@@ -21,16 +23,18 @@ enum GossipKeys {
     }
 
     /// Reads a file with one key per line. Blank lines and lines that begin with `#` are ignored.
-    static func inFile(_ path: Word, _ console: Console) throws(Stop) -> [SecretKey] {
+    static func readKeys(_ path: RawArgument, _ console: Console) throws(CommandError)
+        -> [SecretKey]
+    {
         let text = String(decoding: try console.readFile(path), as: UTF8.self)
         var keys: [SecretKey] = []
         for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false)
             .enumerated()
         {
-            let word = line.trimmed
-            if word.isEmpty || word.hasPrefix("#") { continue }
-            guard let key = SecretKey(text: word) else {
-                throw Stop(
+            let trimmedLine = line.trimmed
+            if trimmedLine.isEmpty || trimmedLine.hasPrefix("#") { continue }
+            guard let key = SecretKey(text: trimmedLine) else {
+                throw CommandError(
                     "\(path): line \(index + 1): invalid key; expected 32 bytes in base64"
                         + " or hexadecimal")
             }
@@ -40,17 +44,17 @@ enum GossipKeys {
     }
 
     /// Reads one key from an argument: `@FILE`, `-` for standard input, or the key itself.
-    static func key(_ word: Word, _ console: Console) throws(Stop) -> SecretKey {
-        if word == "-" || word.hasPrefix("@") {
-            let path = word == "-" ? "/dev/stdin" : word.dropFirst(1)
-            let keys = try inFile(path, console)
+    static func key(_ argument: RawArgument, _ console: Console) throws(CommandError) -> SecretKey {
+        if argument == "-" || argument.hasPrefix("@") {
+            let path = argument == "-" ? "/dev/stdin" : argument.dropFirst(1)
+            let keys = try readKeys(path, console)
             guard keys.count == 1 else {
-                throw Stop("\(path): expected one key, found \(keys.count)")
+                throw CommandError("\(path): expected one key, found \(keys.count)")
             }
             return keys[0]
         }
-        guard let key = word.text.flatMap({ SecretKey(text: $0) }) else {
-            throw Stop(
+        guard let key = argument.text.flatMap({ SecretKey(text: $0) }) else {
+            throw CommandError(
                 "invalid key; expected 32 bytes in base64 or hexadecimal, @FILE, or `-`"
                     + " for standard input")
         }
@@ -59,27 +63,29 @@ enum GossipKeys {
 
     /// Returns the key ID for an argument that is either an ID, as `keyring list` shows it, or a
     /// key.
-    static func name(_ word: Word, _ console: Console) throws(Stop) -> KeyID {
-        if let name = KeyID(hex: word.description) { return name }
-        let isKey = word == "-" || word.hasPrefix("@") || word.text.map(SecretKey.init) != nil
+    static func keyID(_ argument: RawArgument, _ console: Console) throws(CommandError) -> KeyID {
+        if let name = KeyID(hex: argument.description) { return name }
+        let isKey =
+            argument == "-" || argument.hasPrefix("@") || argument.text.map(SecretKey.init) != nil
         guard isKey else {
-            throw Stop(
-                "`\(word)` is neither a key ID (see `keyring list`) nor a key")
+            throw CommandError(
+                "`\(argument)` is neither a key ID (see `keyring list`) nor a key")
         }
-        return try key(word, console).id
+        return try key(argument, console).id
     }
 }
 
 extension ServerConfiguration {
     /// Sets the gossip keys and encryption mode. Throws if the mode needs a key and there is
     /// neither a key nor a data directory that could hold one.
-    mutating func useGossipKeys(_ values: Values, _ console: Console) throws(Stop) {
+    mutating func useGossipKeys(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
+    {
         gossipKeys = try GossipKeys.configured(values, console)
-        guard let word = values.optionalText("gossip-encryption") else { return }
-        gossipEncryption = GossipEncryption(rawValue: word)
+        guard let mode = values.optionalText("gossip-encryption") else { return }
+        gossipEncryption = GossipEncryption(rawValue: mode)
         if gossipEncryption != .off, gossipKeys.isEmpty, dataDirectory == nil {
-            throw Stop(
-                "--gossip-encryption \(word) requires a key; create one with `grepvine"
+            throw CommandError(
+                "--gossip-encryption \(mode) requires a key; create one with `grepvine"
                     + " keyring generate` and pass it with --gossip-key-file FILE")
         }
     }

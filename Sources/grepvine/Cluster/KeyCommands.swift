@@ -18,10 +18,10 @@ extension Command {
         let entry = try await invocation.cluster.use {
             try await $0.get(invocation.key, consistency: level, atLeast: version)
         }
-        guard let entry else { return invocation.absent() }
+        guard let entry else { return invocation.reportNotFound() }
         let output = invocation.console.output
         if invocation.values.toggle("json") {
-            output.write(bytes: EntryText.json(entry, of: invocation.key))
+            output.write(bytes: EntryFormatter.json(entry, of: invocation.key))
         } else {
             output.write(bytes: entry.value)
             if output.isTerminal, entry.value.last != .lineFeed { output.write("\n") }
@@ -39,25 +39,27 @@ extension Command {
         let values = invocation.values
         let value = try ValueSource.bytes(invocation.arguments[1], invocation.console)
         if values.text("type") == "json", try !JSONFilter("$").matches(value.span.bytes) {
-            throw Stop("the value is not valid JSON; nothing was written")
+            throw CommandError("the value is not valid JSON; nothing was written")
         }
         let expiration = values.optionalDuration("ttl").map(Expiration.after) ?? .never
         let version = try values.version("retrying")
         if version != nil, expiration != .never {
-            throw Stop("--retrying cannot be used with --ttl, because the expiry time would"
-                + " differ; send a new write instead")
+            throw CommandError(
+                "--retrying cannot be used with --ttl, because the expiry time would"
+                    + " differ; send a new write instead")
         }
-        let receipt = try await invocation.cluster.carrying(value.count).use {
+        let receipt = try await invocation.cluster.allowingValueSize(value.count).use {
             try await $0.set(
                 invocation.key, value, contentType: .init(name: values.text("type")),
                 expiration: expiration, consistency: values.consistency("consistency"),
                 retrying: version)
         }
-        invocation.console.output.write(
-            values.toggle("json")
-                ? "{\"version\":\"\(receipt.version)\",\"acks\":\(receipt.acks),"
-                    + "\"owners\":\(receipt.owners)}\n"
-                : "stored\n")
+        let report = JSONWriter.line { json in
+            json.member("version", "\(receipt.version)")
+            json.member("acks", receipt.acks)
+            json.member("owners", receipt.owners)
+        }
+        invocation.console.output.write(values.toggle("json") ? report : "stored\n")
         return .success
     }
 
@@ -70,9 +72,10 @@ extension Command {
             try await $0.ttl(invocation.key, consistency: level)
         }
         switch time {
-        case .absent: return invocation.absent()
+        case .absent: return invocation.reportNotFound()
         case .unlimited: invocation.console.output.write("never\n")
-        case .remaining(let time): invocation.console.output.write(EntryText.seconds(time) + "\n")
+        case .remaining(let time):
+            invocation.console.output.write(EntryFormatter.seconds(time) + "\n")
         }
         return .success
     }
@@ -82,14 +85,14 @@ extension Command {
         summary: "Set or remove the expiry of a key."
     ) { invocation in
         let level = invocation.values.consistency("consistency")
-        let word = invocation.arguments[1]
-        let time = word.text.flatMap(DurationText.parse)
-        guard time != nil || word == "never" else {
-            let longest = DurationText.text(DurationText.longest)
-            throw Stop(
-                "invalid duration `\(word)`: expected `never`, or a number with the unit"
+        let argument = invocation.arguments[1]
+        let time = argument.text.flatMap(DurationFormat.parse)
+        guard time != nil || argument == "never" else {
+            let limit = DurationFormat.text(DurationFormat.maxDuration)
+            throw CommandError(
+                "invalid duration `\(argument)`: expected `never`, or a number with the unit"
                     + " ms, s, m, h or d, at most "
-                    + longest)
+                    + limit)
         }
         let receipt = try await invocation.cluster.use { client in
             if let time {
@@ -98,16 +101,17 @@ extension Command {
                 try await client.persist(invocation.key, consistency: level)
             }
         }
-        return receipt.existed ? .success : invocation.absent()
+        return receipt.existed ? .success : invocation.reportNotFound()
     }
 }
 
-extension Values {
-    func version(_ flag: String) throws(Stop) -> Version? {
+extension ResolvedSettings {
+    func version(_ flag: String) throws(CommandError) -> Version? {
         guard let text = optionalText(flag) else { return nil }
         guard let version = Version(text) else {
-            throw Stop("--\(flag): invalid version `\(text)`; use a version exactly as grepvine"
-                + " printed it")
+            throw CommandError(
+                "--\(flag): invalid version `\(text)`; use a version exactly as grepvine"
+                    + " printed it")
         }
         return version
     }
@@ -115,8 +119,8 @@ extension Values {
 
 extension Invocation {
     /// Reports on standard error that the key does not exist, and returns exit code 1.
-    fileprivate func absent() -> ExitCode {
-        console.say("grepvine: key not found: \(key)")
+    fileprivate func reportNotFound() -> ExitCode {
+        console.printMessage("grepvine: key not found: \(key)")
         return .negative
     }
 }
@@ -142,16 +146,16 @@ extension ContentType {
 
 /// Reads the value argument of `set`: a literal, `@FILE`, or `-` for standard input.
 enum ValueSource {
-    static func bytes(_ word: Word, _ console: Console) throws(Stop) -> [UInt8] {
-        if word == "-" { return try console.readFile("/dev/stdin") }
-        guard word.hasPrefix("@") else { return word.bytes }
-        let rest = word.dropFirst(1)
+    static func bytes(_ argument: RawArgument, _ console: Console) throws(CommandError) -> [UInt8] {
+        if argument == "-" { return try console.readFile("/dev/stdin") }
+        guard argument.hasPrefix("@") else { return argument.bytes }
+        let rest = argument.dropFirst(1)
         return rest.hasPrefix("@") ? rest.bytes : try console.readFile(rest)
     }
 }
 
 /// Formats entries and their time to live for `get` and `ttl`.
-enum EntryText {
+enum EntryFormatter {
     /// Returns the entry as one line of JSON. A key or value that is not UTF-8 is encoded in
     /// Base64.
     static func json(_ entry: Entry, of key: Key) -> [UInt8] {
@@ -169,8 +173,8 @@ enum EntryText {
 
     /// Formats a duration in seconds with exactly three decimals, the precision of expiry times.
     static func seconds(_ time: Duration) -> String {
-        let (whole, rest) = time.wholeMilliseconds.quotientAndRemainder(dividingBy: 1000)
+        let (seconds, rest) = time.wholeMilliseconds.quotientAndRemainder(dividingBy: 1000)
         let digits = String(rest)
-        return "\(whole)." + String(repeating: "0", count: 3 - digits.count) + digits
+        return "\(seconds)." + String(repeating: "0", count: 3 - digits.count) + digits
     }
 }

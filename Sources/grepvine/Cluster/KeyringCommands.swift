@@ -4,15 +4,15 @@ import GrepvineTransport
 
 /// The commands that manage gossip encryption keys.
 extension Command {
-    private static let rotation =
+    private static let rotationHelp =
         "To rotate a key, run add, use and remove in that order. Each command can be sent"
-            + " to any node, applies to all nodes, and prints every node's keyring. Exit code 3"
-            + " means that some node does not have the change yet; it is sent the keyring when"
-            + " it becomes reachable."
-    private static let proof =
+        + " to any node, applies to all nodes, and prints every node's keyring. Exit code 3"
+        + " means that some node does not have the change yet; it is sent the keyring when"
+        + " it becomes reachable."
+    private static let authorizationHelp =
         "Pass one of the cluster's current keys with --gossip-key-file,"
-            + " GREPVINE_GOSSIP_KEY or --gossip-key. It authorises the change and encrypts the"
-            + " request."
+        + " GREPVINE_GOSSIP_KEY or --gossip-key. It authorises the change and encrypts the"
+        + " request."
 
     static let keyringGenerate = Command(
         "keyring generate", summary: "Generate a gossip encryption key and print it."
@@ -34,7 +34,7 @@ extension Command {
     static let keyringAdd = Command(
         "keyring add", arguments: "KEY|@FILE|-", arity: 1...1,
         summary: "Install a gossip key on all nodes, for decryption.",
-        details: [rotation, proof]
+        details: [rotationHelp, authorizationHelp]
     ) { invocation in
         let key = try GossipKeys.key(invocation.arguments[0], invocation.console)
         return try await invocation.change(.add(key.id), adding: key)
@@ -44,28 +44,28 @@ extension Command {
         "keyring use", arguments: "KEY_ID", arity: 1...1,
         summary: "Make an installed gossip key the primary key on all nodes.",
         details: [
-            rotation,
+            rotationHelp,
             "Rejected until every node is known to have the key, unless --force is given.",
-            proof,
+            authorizationHelp,
         ]
     ) { invocation in
         try await invocation.change(
-            .use(try GossipKeys.name(invocation.arguments[0], invocation.console)))
+            .use(try GossipKeys.keyID(invocation.arguments[0], invocation.console)))
     }
 
     static let keyringRemove = Command(
         "keyring remove", arguments: "KEY_ID", arity: 1...1,
         summary: "Remove a gossip key, other than the primary, from all nodes.",
         details: [
-            rotation,
+            rotationHelp,
             "Rejected until every node is known to encrypt with another key, unless"
                 + " --force is given. Gossip from a node that still uses the removed key can no"
                 + " longer be decrypted.",
-            proof,
+            authorizationHelp,
         ]
     ) { invocation in
         try await invocation.change(
-            .remove(try GossipKeys.name(invocation.arguments[0], invocation.console)))
+            .remove(try GossipKeys.keyID(invocation.arguments[0], invocation.console)))
     }
 }
 
@@ -75,35 +75,36 @@ extension Invocation {
     fileprivate func change(
         _ operation: KeyringChange.Operation, adding key: SecretKey? = nil
     ) async throws -> ExitCode {
-        guard let present = try GossipKeys.configured(values, console).first else {
-            throw Stop(
+        guard let currentKey = try GossipKeys.configured(values, console).first else {
+            throw CommandError(
                 "a current gossip key is required; use --gossip-key-file FILE or"
                     + " GREPVINE_GOSSIP_KEY")
         }
         let isForced = command.settings.contains { $0.flag == "force" } && values.toggle("force")
         let report = try await cluster.proxied.use { client in
-            let seen = try await client.keyring()
+            let current = try await client.keyring()
             let cluster = try await client.topology().cluster
             return try await client.change(
-                keyring: KeyringChange(operation, base: seen.ring.version, isForced: isForced),
-                adding: key, with: present, cluster: cluster)
+                keyring: KeyringChange(
+                    operation, expectedVersion: current.ring.version, isForced: isForced),
+                adding: key, with: currentKey, cluster: cluster)
         }
         return print(report)
     }
 
     fileprivate func print(_ report: KeyringReport) -> ExitCode {
         console.output.write(
-            values.toggle("json") ? KeyringListing.json(report) : KeyringListing.table(report))
-        return report.nodes.allSatisfy { $0.standing == .current } ? .success : .partial
+            values.toggle("json") ? KeyringFormatter.json(report) : KeyringFormatter.table(report))
+        return report.nodes.allSatisfy { $0.state == .current } ? .success : .partial
     }
 }
 
 /// Formats the nodes' keyrings as a table or JSON. It prints key IDs, never key material.
-enum KeyringListing {
+enum KeyringFormatter {
     static func table(_ report: KeyringReport) -> String {
         let rows = report.nodes.map { node in
             [
-                node.name, node.standing.rawValue,
+                node.name, node.state.rawValue,
                 node.ring.map { "\($0.version.number)" } ?? "-",
                 node.ring.map(keys) ?? "-", node.id.short,
             ]
@@ -122,7 +123,7 @@ enum KeyringListing {
             json.objects("nodes", of: report.nodes) { json, node in
                 json.member("name", node.name)
                 json.member("id", "\(node.id)")
-                json.member("state", node.standing.rawValue)
+                json.member("state", node.state.rawValue)
                 write(node.ring, to: &json)
             }
         }

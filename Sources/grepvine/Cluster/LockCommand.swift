@@ -25,17 +25,19 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        let words = invocation.arguments.dropFirst().map(\.bytes)
+        let commandLine = invocation.arguments.dropFirst().map(\.bytes)
         return try await invocation.cluster.use { client in
             do {
                 return try await client.withLease(
-                    invocation.key, lasting: values.duration("lease"),
-                    waiting: values.duration("wait")
+                    invocation.key, ttl: values.duration("lease"),
+                    acquireTimeout: values.duration("wait")
                 ) { lease in
-                    try await Program(words).run(["GREPVINE_LEASE_TOKEN": lease.token.description])
+                    try await ChildProcess(commandLine).run([
+                        "GREPVINE_LEASE_TOKEN": lease.token.description
+                    ])
                 }
             } catch let failure as Failure where failure.code == .conflict {
-                invocation.console.say("grepvine: \(failure.message)")
+                invocation.console.printMessage("grepvine: \(failure.message)")
                 return .negative
             }
         }
@@ -43,18 +45,18 @@ extension Command {
 }
 
 /// A child process that inherits this process's terminal, open files and environment.
-private struct Program {
-    private let words: [[UInt8]]
+private struct ChildProcess {
+    private let commandLine: [[UInt8]]
 
-    init(_ words: [[UInt8]]) { self.words = words }
+    init(_ commandLine: [[UInt8]]) { self.commandLine = commandLine }
 
     /// Runs the process until it exits. If the task is cancelled, sends SIGTERM and keeps waiting.
     func run(_ variables: [String: String]) async throws -> ExitCode {
         for (name, value) in variables { setenv(name, value, 1) }
         let process = start()
         guard process > 0 else {
-            let name = String(decoding: words[0], as: UTF8.self)
-            throw Stop("\(name): \(String(cString: strerror(Int32(-process))))")
+            let name = String(decoding: commandLine[0], as: UTF8.self)
+            throw CommandError("\(name): \(String(cString: strerror(Int32(-process))))")
         }
         return await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
@@ -69,7 +71,7 @@ private struct Program {
     }
 
     private func start() -> Int64 {
-        var arguments = words.map { word in
+        var arguments = commandLine.map { word in
             (word + [0]).withUnsafeBytes { strdup($0.bindMemory(to: CChar.self).baseAddress!) }
         }
         defer { for argument in arguments { free(argument) } }

@@ -18,28 +18,28 @@ extension Command {
             partition: values.optionalInteger("partition").map {
                 Partition(number: UInt16($0))
             },
-            starts: true)
+            startsRepair: true)
         return try await invocation.cluster.use { client in
-            var watch = RepairWatch(client, request, invocation.console)
+            var watch = RepairMonitor(client, request, invocation.console)
             try await watch.start()
             if values.toggle("watch") { try await watch.wait() }
             watch.print(json: values.toggle("json"))
-            if watch.isMissingAnswers { return .partial }
-            return values.toggle("watch") && !watch.isWhole ? .negative : .success
+            if watch.isMissingReplies { return .partial }
+            return values.toggle("watch") && !watch.reachedAllReplicas ? .negative : .success
         }
     }
 }
 
 /// Starts anti-entropy repair on all live members and tracks their progress.
-private struct RepairWatch {
+private struct RepairMonitor {
     private let client: Client
     private let request: RepairRequest
     private let console: Console
-    private let began = ContinuousClock.now
+    private let startedAt = ContinuousClock.now
     private var nodes: [(member: MemberStatus, report: RepairReport)] = []
-    private var line = ChangingLine()
+    private var throttle = ProgressThrottle()
     /// Whether a live member failed to return its repair report.
-    private(set) var isMissingAnswers = false
+    private(set) var isMissingReplies = false
 
     init(_ client: Client, _ request: RepairRequest, _ console: Console) {
         self.client = client
@@ -49,11 +49,12 @@ private struct RepairWatch {
 
     /// Starts repair on each live member, skipping those that own none of the requested partitions.
     mutating func start() async throws {
-        let roll = try await Roll.call(client)
-        for remark in roll.remarks { console.say("grepvine: \(remark)") }
-        for member in roll.members {
+        let memberList = try await MemberList.fetch(client)
+        for warning in memberList.warnings { console.printMessage("grepvine: \(warning)") }
+        for member in memberList.members {
             guard member.liveness == .alive else {
-                console.say("grepvine: skipped \(member.name), whose state is \(member.liveness)")
+                console.printMessage(
+                    "grepvine: skipped \(member.name), whose state is \(member.liveness)")
                 continue
             }
             do throws(Failure) {
@@ -61,36 +62,38 @@ private struct RepairWatch {
             } catch {
                 // This member does not own the requested partition.
                 if error.code == .notOwner { continue }
-                isMissingAnswers = true
-                console.say("grepvine: \(member.name): \(Stop(error).message)")
+                isMissingReplies = true
+                console.printMessage("grepvine: \(member.name): \(CommandError(error).message)")
             }
         }
-        if nodes.isEmpty { throw Stop("no live member has anything to repair") }
+        if nodes.isEmpty { throw CommandError("no live member has anything to repair") }
     }
 
     /// Polls until all reachable replicas have been found in sync since the repair started.
     mutating func wait() async throws {
-        while !isOver {
-            if let text = line.line(progress, at: began.duration(to: .now)) { console.say(text) }
+        while !isFinished {
+            if let text = throttle.textIfDue(progress, at: startedAt.duration(to: .now)) {
+                console.printMessage(text)
+            }
             try await Task.sleep(for: .milliseconds(500))
-            let question = RepairRequest(partition: request.partition)
+            let statusRequest = RepairRequest(partition: request.partition)
             for index in nodes.indices {
                 nodes[index].report = try await client.repair(
-                    question, of: nodes[index].member.address)
+                    statusRequest, of: nodes[index].member.address)
             }
         }
     }
 
-    private var isOver: Bool {
-        let elapsed = began.duration(to: .now)
+    private var isFinished: Bool {
+        let elapsed = startedAt.duration(to: .now)
         return nodes.allSatisfy { _, report in
             report.running == 0 && report.recovering == 0
-                && report.oldestClean.map { $0 <= elapsed } ?? false
+                && report.maxTimeSinceInSync.map { $0 <= elapsed } ?? false
         }
     }
 
     /// Whether every replica was reachable for comparison.
-    var isWhole: Bool { nodes.allSatisfy { $0.report.unreachable == 0 } }
+    var reachedAllReplicas: Bool { nodes.allSatisfy { $0.report.unreachable == 0 } }
 
     private var progress: String {
         nodes.map { member, report in
@@ -105,14 +108,15 @@ private struct RepairWatch {
 
     private var table: String {
         let columns = [
-            "name", "partitions", "differ", "dirty", "recovering", "unreachable", "hints", "last sync",
+            "name", "partitions", "differ", "dirty", "recovering", "unreachable", "hints",
+            "last sync",
             "running", "rounds", "differences", "repaired", "sent", "received",
         ]
         let rows = nodes.map { member, report in
             [
                 member.name, "\(report.partitions)", "\(report.differing)", "\(report.dirty)",
                 "\(report.recovering)", "\(report.unreachable)", "\(report.hints)",
-                report.oldestClean.map { "\($0.wholeMilliseconds / 1000)s" } ?? "never",
+                report.maxTimeSinceInSync.map { "\($0.wholeMilliseconds / 1000)s" } ?? "never",
                 "\(report.running)", "\(report.rounds)", "\(report.differences)",
                 "\(report.applied)", "\(report.sentBytes)", "\(report.receivedBytes)",
             ]
@@ -130,7 +134,7 @@ private struct RepairWatch {
                 json.member("dirty", report.dirty)
                 json.member("recovering", report.recovering)
                 json.member("unreachable", report.unreachable)
-                json.member("lastSyncMilliseconds", report.oldestClean?.wholeMilliseconds)
+                json.member("lastSyncMilliseconds", report.maxTimeSinceInSync?.wholeMilliseconds)
                 json.member("hints", report.hints)
                 json.member("running", report.running)
                 json.member("rounds", report.rounds)

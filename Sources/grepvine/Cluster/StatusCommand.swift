@@ -13,7 +13,7 @@ extension Command {
     ) { invocation in
         let health = try await invocation.cluster.use { client in
             do throws(Failure) {
-                return try await ClusterHealth.ask(client)
+                return try await ClusterHealth.query(client)
             } catch {
                 guard error.code == .notReady else { throw error }
                 return ClusterHealth(problems: [error.message])
@@ -21,31 +21,31 @@ extension Command {
         }
         invocation.console.output.write(
             invocation.values.toggle("json") ? health.json : health.text)
-        return health.isWell ? .success : .negative
+        return health.isHealthy ? .success : .negative
     }
 }
 
 extension ClusterHealth {
-    static func ask(_ client: Client) async throws(Failure) -> ClusterHealth {
-        let roll = try await Roll.call(client)
-        let nodes = await withTaskGroup(of: (Int, Node).self) { group in
-            for (index, member) in roll.members.enumerated() {
-                group.addTask { (index, await ask(member, client)) }
+    static func query(_ client: Client) async throws(Failure) -> ClusterHealth {
+        let memberList = try await MemberList.fetch(client)
+        let nodes = await withTaskGroup(of: (Int, MemberHealth).self) { group in
+            for (index, member) in memberList.members.enumerated() {
+                group.addTask { (index, await query(member, client)) }
             }
-            var nodes: [(Int, Node)] = []
+            var nodes: [(Int, MemberHealth)] = []
             for await node in group { nodes.append(node) }
             return nodes.sorted { $0.0 < $1.0 }.map(\.1)
         }
-        return ClusterHealth(roll, nodes)
+        return ClusterHealth(memberList, nodes)
     }
 
     /// Queries one member's health. Members that are dead or have left are skipped, to avoid a
     /// timeout.
-    private static func ask(_ member: MemberStatus, _ client: Client) async -> Node {
-        var node = Node(member: member)
+    private static func query(_ member: MemberStatus, _ client: Client) async -> MemberHealth {
+        var node = MemberHealth(member: member)
         guard member.liveness == .alive || member.liveness == .suspect else { return node }
         do throws(Failure) {
-            node.condition = try await client.condition(of: member.address)
+            node.health = try await client.health(of: member.address)
             node.repair = try await client.repair(of: member.address)
         } catch {
             node.failure = error.message

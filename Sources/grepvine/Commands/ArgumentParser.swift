@@ -2,22 +2,22 @@
 /// combined short flags such as `-inC2`, and `--` to end the flags.
 struct ArgumentParser {
     let command: Command
-    private(set) var values: Values
-    private(set) var arguments: [Word] = []
-    private(set) var help: Help?
-    private var rest: ArraySlice<Word>
+    private(set) var values: ResolvedSettings
+    private(set) var arguments: [RawArgument] = []
+    private(set) var help: HelpLevel?
+    private var rest: ArraySlice<RawArgument>
 
     /// The help page requested: `--help` or `--help-all`.
-    enum Help { case short, whole }
+    enum HelpLevel { case short, full }
 
     /// `values` holds the settings from the file and the environment, which flags override.
-    init(_ command: Command, _ words: some Sequence<Word>, over values: Values) {
+    init(_ command: Command, _ words: some Sequence<RawArgument>, over values: ResolvedSettings) {
         self.command = command
         self.values = values
         rest = ArraySlice(Array(words))
     }
 
-    mutating func parse() throws(Stop) {
+    mutating func parse() throws(CommandError) {
         while let word = rest.popFirst() {
             if word == "--" {
                 arguments += rest
@@ -25,7 +25,7 @@ struct ArgumentParser {
             } else if word == "--help" || word == "-h" {
                 help = .short
             } else if word == "--help-all" {
-                help = .whole
+                help = .full
             } else if word.hasPrefix("--") {
                 try parseLong(word)
             } else if word.hasPrefix("-"), word != "-" {
@@ -38,8 +38,8 @@ struct ArgumentParser {
 
     /// Returns the value of the last `--config` flag. It skips full parsing, because the file must
     /// be read before the other flags are applied.
-    static func configPath(in words: some Sequence<Word>) -> Word? {
-        var path: Word?
+    static func configPath(in words: some Sequence<RawArgument>) -> RawArgument? {
+        var path: RawArgument?
         var isNext = false
         for word in words {
             if isNext {
@@ -56,11 +56,11 @@ struct ArgumentParser {
         return path
     }
 
-    private mutating func parseLong(_ word: Word) throws(Stop) {
-        let (flag, given) = word.flagAndValue
+    private mutating func parseLong(_ word: RawArgument) throws(CommandError) {
+        let (flag, inlineValue) = word.flagAndValue
         if let setting = command.settings.first(where: { $0.flag == flag }) {
-            try set(setting, "--\(flag)", given)
-        } else if flag.hasPrefix("no-"), given == nil,
+            try set(setting, "--\(flag)", inlineValue)
+        } else if flag.hasPrefix("no-"), inlineValue == nil,
             let setting = command.settings.first(where: {
                 $0.flag == flag.dropFirst(3) && $0.kind == .toggle
             })
@@ -71,11 +71,11 @@ struct ArgumentParser {
         }
     }
 
-    private mutating func parseShort(_ word: Word) throws(Stop) {
+    private mutating func parseShort(_ word: RawArgument) throws(CommandError) {
         var letters = word.bytes.dropFirst()
         while let byte = letters.popFirst() {
             let letter = Character(UnicodeScalar(byte))
-            if let setting = command.settings.first(where: { $0.shortOff == letter }) {
+            if let setting = command.settings.first(where: { $0.shortNegation == letter }) {
                 try values.set(setting, to: "false", from: .flag("-\(letter)"))
                 continue
             }
@@ -87,45 +87,46 @@ struct ArgumentParser {
                 continue
             }
             if letters.first == UInt8(ascii: "=") { letters.removeFirst() }
-            let given = letters.isEmpty ? nil : Word(Array(letters))
-            return try set(setting, "-\(letter)", given)
+            let inlineValue = letters.isEmpty ? nil : RawArgument(Array(letters))
+            return try set(setting, "-\(letter)", inlineValue)
         }
     }
 
     private mutating func set(
-        _ setting: Setting, _ flag: String, _ given: Word?
-    ) throws(Stop) {
+        _ setting: Setting, _ flag: String, _ inlineValue: RawArgument?
+    ) throws(CommandError) {
         if setting.kind == .toggle {
-            return try values.set(setting, to: given ?? "true", from: .flag(flag))
+            return try values.set(setting, to: inlineValue ?? "true", from: .flag(flag))
         }
-        guard let word = given ?? rest.popFirst() else {
-            throw Stop("\(flag) requires a value: \(setting.kind.allowed)")
+        guard let word = inlineValue ?? rest.popFirst() else {
+            throw CommandError("\(flag) requires a value: \(setting.kind.expectedDescription)")
         }
         try values.set(setting, to: word, from: .flag(flag))
     }
 
-    private func unknown(_ flag: String) -> Stop {
-        if let reason = command.refusals[flag] {
-            return Stop("`\(command.name)` does not support \(flag): \(reason)")
+    private func unknown(_ flag: String) -> CommandError {
+        if let reason = command.unsupportedFlags[flag] {
+            return CommandError("`\(command.name)` does not support \(flag): \(reason)")
         }
-        let mine = command.settings.map { "--\($0.flag)" }
+        let ownFlags = command.settings.map { "--\($0.flag)" }
         let others = Setting.all.filter { "--\($0.flag)" == flag }.flatMap(\.commands)
-        if !mine.contains(flag), !others.isEmpty {
-            let takers = others.joined(separator: ", ")
-            return Stop("`\(command.name)` does not support \(flag) (supported by: \(takers))")
+        if !ownFlags.contains(flag), !others.isEmpty {
+            let commandNames = others.joined(separator: ", ")
+            return CommandError(
+                "`\(command.name)` does not support \(flag) (supported by: \(commandNames))")
         }
-        let hint = flag.hasPrefix("--") ? Suggestion.hint(for: flag, among: mine) : ""
-        return Stop(
+        let hint = flag.hasPrefix("--") ? Suggestion.hint(for: flag, among: ownFlags) : ""
+        return CommandError(
             "unknown flag \(flag)\(hint)"
                 + (hint.isEmpty ? "; see `grepvine \(command.name) --help`" : ""))
     }
 }
 
-extension Word {
+extension RawArgument {
     /// Splits `--flag` or `--flag=value` into the flag name and its value.
-    var flagAndValue: (flag: String, value: Word?) {
-        let place = bytes.firstIndex(of: UInt8(ascii: "=")) ?? bytes.count
-        let flag = String(decoding: bytes[..<place].dropFirst(2), as: UTF8.self)
-        return (flag, place < bytes.count ? dropFirst(place + 1) : nil)
+    var flagAndValue: (flag: String, value: RawArgument?) {
+        let index = bytes.firstIndex(of: UInt8(ascii: "=")) ?? bytes.count
+        let flag = String(decoding: bytes[..<index].dropFirst(2), as: UTF8.self)
+        return (flag, index < bytes.count ? dropFirst(index + 1) : nil)
     }
 }

@@ -10,12 +10,12 @@ struct Command: Sendable {
     /// Additional paragraphs for the command's help page.
     let details: [String]
     /// Flags that users may expect but the command does not support, each with the reason.
-    let refusals: [String: String]
+    let unsupportedFlags: [String: String]
     let run: @Sendable (Invocation) async throws -> ExitCode
 
     init(
         _ name: String, arguments: String = "", arity: ClosedRange<Int> = 0...0,
-        summary: String, details: [String] = [], refusals: [String: String] = [:],
+        summary: String, details: [String] = [], unsupportedFlags: [String: String] = [:],
         run: @escaping @Sendable (Invocation) async throws -> ExitCode
     ) {
         self.name = name
@@ -23,17 +23,17 @@ struct Command: Sendable {
         self.arity = arity
         self.summary = summary
         self.details = details
-        self.refusals = refusals
+        self.unsupportedFlags = unsupportedFlags
         self.run = run
     }
 
-    var settings: [Setting] { Setting.taken(by: name) }
+    var settings: [Setting] { Setting.accepted(by: name) }
 }
 
 /// The inputs of one command run: resolved settings, positional arguments and the console.
 struct Invocation: Sendable {
     let command: Command
-    let values: Values
-    let arguments: [Word]
+    let values: ResolvedSettings
+    let arguments: [RawArgument]
     let console: Console
 }

@@ -1,12 +1,12 @@
 /// The entry point of `grepvine`: finds the subcommand, resolves its settings, runs it, and
 /// converts any error into a message and an exit code.
 enum CommandLineTool {
-    static func run(_ words: [Word], on console: Console) async -> ExitCode {
+    static func run(_ arguments: [RawArgument], on console: Console) async -> ExitCode {
         do {
-            let code = try await dispatch(words, on: console)
+            let code = try await dispatch(arguments, on: console)
             return console.output.flush() ? code : .failure
-        } catch let stop as Stop {
-            return report(stop.message, stop.code, on: console)
+        } catch let commandError as CommandError {
+            return report(commandError.message, commandError.code, on: console)
         } catch {
             return report("\(error)", .failure, on: console)
         }
@@ -16,36 +16,38 @@ enum CommandLineTool {
         _ message: String, _ code: ExitCode, on console: Console
     ) -> ExitCode {
         _ = console.output.flush()
-        console.say("grepvine: \(message)")
+        console.printMessage("grepvine: \(message)")
         return code
     }
 
-    private static func dispatch(_ words: [Word], on console: Console) async throws -> ExitCode {
-        let words = commandFirst(words)
-        guard let first = words.first else {
+    private static func dispatch(_ arguments: [RawArgument], on console: Console) async throws
+        -> ExitCode
+    {
+        let arguments = commandFirst(arguments)
+        guard let first = arguments.first else {
             console.output.write(HelpPage.overview)
             return .failure
         }
         if first == "help" || first == "--help" || first == "-h" {
-            return try help(Array(words.dropFirst()), on: console)
+            return try help(Array(arguments.dropFirst()), on: console)
         }
         if first == "--version" || first == "-V" {
-            return try await dispatch(["version"] + words.dropFirst(), on: console)
+            return try await dispatch(["version"] + arguments.dropFirst(), on: console)
         }
-        if words.count == 2, ["--help", "-h", "--help-all"].contains(words[1]) {
-            return try help([first], isWhole: words[1] == "--help-all", on: console)
+        if arguments.count == 2, ["--help", "-h", "--help-all"].contains(arguments[1]) {
+            return try help([first], showsAllFlags: arguments[1] == "--help-all", on: console)
         }
-        let (command, rest) = try find(words)
+        let (command, rest) = try find(arguments)
         if let help = help(in: rest, of: command) {
-            console.output.write(HelpPage.page(for: command, isWhole: help == .whole))
+            console.output.write(HelpPage.page(for: command, showsAllFlags: help == .full))
             return .success
         }
         var parser = ArgumentParser(
-            command, rest, over: try settle(command, words: rest, on: console))
+            command, rest, over: try loadSettings(command, arguments: rest, on: console))
         try parser.parse()
         try checkArity(command, parser.arguments)
         var values = parser.values
-        for notice in values.notices { console.say("grepvine: \(notice)") }
+        for notice in values.warnings { console.printMessage("grepvine: \(notice)") }
         values.fillDefaults(hostName: console.hostName)
         return try await command.run(
             Invocation(
@@ -55,59 +57,65 @@ enum CommandLineTool {
     /// Detects a help flag before settings are loaded, so that help works despite an invalid
     /// environment or configuration file.
     private static func help(
-        in words: ArraySlice<Word>, of command: Command
-    ) -> ArgumentParser.Help? {
-        var parser = ArgumentParser(command, words, over: Values(command.settings))
+        in arguments: ArraySlice<RawArgument>, of command: Command
+    ) -> ArgumentParser.HelpLevel? {
+        var parser = ArgumentParser(command, arguments, over: ResolvedSettings(command.settings))
         try? parser.parse()
         return parser.help
     }
 
     /// Moves flags that precede the command name behind it, since other tools accept them in that
     /// position.
-    private static func commandFirst(_ words: [Word]) -> [Word] {
-        var place = 0
-        while place < words.count, words[place].hasPrefix("--") {
-            let (flag, value) = words[place].flagAndValue
+    private static func commandFirst(_ arguments: [RawArgument]) -> [RawArgument] {
+        var index = 0
+        while index < arguments.count, arguments[index].hasPrefix("--") {
+            let (flag, value) = arguments[index].flagAndValue
             guard let setting = Setting.all.first(where: { $0.flag == flag }) else { break }
-            place += setting.kind == .toggle || value != nil ? 1 : 2
+            index += setting.kind == .toggle || value != nil ? 1 : 2
         }
-        guard place > 0, place < words.count, let (_, rest) = try? find(Array(words[place...]))
-        else { return words }
-        return Array(words[place..<rest.startIndex + place] + words[..<place] + rest)
+        guard index > 0, index < arguments.count,
+            let (_, rest) = try? find(Array(arguments[index...]))
+        else { return arguments }
+        return Array(arguments[index..<rest.startIndex + index] + arguments[..<index] + rest)
     }
 
     /// Returns the command named by the leading arguments, and the remaining arguments.
-    static func find(_ words: [Word]) throws(Stop) -> (Command, ArraySlice<Word>) {
+    static func find(_ arguments: [RawArgument]) throws(CommandError) -> (
+        Command, ArraySlice<RawArgument>
+    ) {
         if let command = Command.all.first(where: {
-            $0.name == words.prefix(2).map(\.description).joined(separator: " ")
+            $0.name == arguments.prefix(2).map(\.description).joined(separator: " ")
         }) {
-            return (command, words.dropFirst(command.name.contains(" ") ? 2 : 1))
+            return (command, arguments.dropFirst(command.name.contains(" ") ? 2 : 1))
         }
-        guard let first = words.first?.description else { throw Stop("no command given") }
+        guard let first = arguments.first?.description else {
+            throw CommandError("no command given")
+        }
         if let command = Command.all.first(where: { $0.name == first }) {
-            return (command, words.dropFirst())
+            return (command, arguments.dropFirst())
         }
-        let below = Command.all.map(\.name).filter { $0.hasPrefix(first + " ") }
-        if !below.isEmpty {
-            throw Stop("`\(first)` requires a subcommand: \(below.joined(separator: ", "))")
+        let subcommands = Command.all.map(\.name).filter { $0.hasPrefix(first + " ") }
+        if !subcommands.isEmpty {
+            throw CommandError(
+                "`\(first)` requires a subcommand: \(subcommands.joined(separator: ", "))")
         }
         if let name = Command.synonyms[first.lowercased()] {
-            throw Stop("unknown command `\(first)`; did you mean `grepvine \(name)`?")
+            throw CommandError("unknown command `\(first)`; did you mean `grepvine \(name)`?")
         }
         let hint = Suggestion.hint(
-            for: first, among: Command.all.map(\.name), shown: { "`grepvine \($0)`" })
-        throw Stop(
+            for: first, among: Command.all.map(\.name), format: { "`grepvine \($0)`" })
+        throw CommandError(
             "unknown command `\(first)`" + (hint.isEmpty ? "; see `grepvine help`" : hint))
     }
 
     /// Loads the settings from the configuration file and the environment; flags are applied later.
-    private static func settle(
-        _ command: Command, words: ArraySlice<Word>, on console: Console
-    ) throws(Stop) -> Values {
-        var values = Values(command.settings)
+    private static func loadSettings(
+        _ command: Command, arguments: ArraySlice<RawArgument>, on console: Console
+    ) throws(CommandError) -> ResolvedSettings {
+        var values = ResolvedSettings(command.settings)
         guard command.settings.contains(where: { $0.flag == "config" }) else { return values }
         let path =
-            ArgumentParser.configPath(in: words)
+            ArgumentParser.configPath(in: arguments)
             ?? console.variables["GREPVINE_CONFIG"].flatMap { $0.isEmpty ? nil : $0 }
         if let path {
             let file = ConfigurationFile.self
@@ -117,27 +125,31 @@ enum CommandLineTool {
         return values
     }
 
-    private static func checkArity(_ command: Command, _ arguments: [Word]) throws(Stop) {
+    private static func checkArity(_ command: Command, _ arguments: [RawArgument])
+        throws(CommandError)
+    {
         guard !command.arity.contains(arguments.count) else { return }
         let usage = "usage: grepvine \(command.name) [FLAGS] \(command.arguments)".trimmed
         if arguments.count > command.arity.upperBound {
-            throw Stop("unexpected argument `\(arguments[command.arity.upperBound])`; \(usage)")
+            throw CommandError(
+                "unexpected argument `\(arguments[command.arity.upperBound])`; \(usage)")
         }
-        throw Stop("too few arguments; \(usage)")
+        throw CommandError("too few arguments; \(usage)")
     }
 
     private static func help(
-        _ words: [Word], isWhole: Bool = false, on console: Console
-    ) throws(Stop) -> ExitCode {
-        if words.isEmpty {
+        _ arguments: [RawArgument], showsAllFlags: Bool = false, on console: Console
+    ) throws(CommandError) -> ExitCode {
+        if arguments.isEmpty {
             console.output.write(HelpPage.overview)
             return .success
         }
-        let group = Command.all.filter { $0.name.hasPrefix("\(words[0]) ") }
-        if words.count == 1, !group.isEmpty {
+        let group = Command.all.filter { $0.name.hasPrefix("\(arguments[0]) ") }
+        if arguments.count == 1, !group.isEmpty {
             console.output.write(HelpPage.group(group))
         } else {
-            console.output.write(HelpPage.page(for: try find(words).0, isWhole: isWhole))
+            console.output.write(
+                HelpPage.page(for: try find(arguments).0, showsAllFlags: showsAllFlags))
         }
         return .success
     }

@@ -14,13 +14,13 @@ extension Command {
         let listed = try await settings(invocation)
         output.write(
             invocation.values.toggle("json")
-                ? SettingListing.json(listed) : SettingListing.table(listed))
+                ? SettingFormatter.json(listed) : SettingFormatter.table(listed))
         return .success
     }
 
     private static func settings(_ invocation: Invocation) async throws -> [SettingValue] {
         guard let address = invocation.values.address("server") else {
-            let served = Setting.taken(by: "serve").compactMap(\.key)
+            let served = Setting.accepted(by: "serve").compactMap(\.key)
             return invocation.values.listed.filter { served.contains($0.name) }
         }
         return try await invocation.cluster.use { try await $0.settings(of: address) }
@@ -28,7 +28,7 @@ extension Command {
 }
 
 /// Formats settings and their sources as a table or JSON.
-enum SettingListing {
+enum SettingFormatter {
     static func table(_ settings: [SettingValue]) -> String {
         let name = settings.map(\.name.count).max() ?? 0
         let value = min(40, settings.map(\.value.count).max() ?? 0)

@@ -15,7 +15,7 @@ struct ExitCode: RawRepresentable, Hashable, Sendable {
 }
 
 /// An error that ends a command, with the message to print and the exit code.
-struct Stop: Error, Hashable {
+struct CommandError: Error, Hashable {
     /// One line for standard error, without the `grepvine:` prefix.
     let message: String
     let code: ExitCode

@@ -12,47 +12,49 @@ extension Command {
         ]
     ) { invocation in
         var reports: [RecordFileReport] = []
-        var isSound = true
-        func look(_ body: () throws(StateError) -> Void) {
-            do throws(StateError) {
+        var isValid = true
+        func reportingErrors(_ body: () throws(DataDirectoryError) -> Void) {
+            do throws(DataDirectoryError) {
                 try body()
             } catch {
-                invocation.console.say("grepvine: \(error)")
-                isSound = false
+                invocation.console.printMessage("grepvine: \(error)")
+                isValid = false
             }
         }
-        for word in invocation.arguments {
-            let path = String(decoding: word.bytes, as: UTF8.self)
-            let files = try explaining { () throws(StateError) in
+        for argument in invocation.arguments {
+            let path = String(decoding: argument.bytes, as: UTF8.self)
+            let files = try withCommandError { () throws(DataDirectoryError) in
                 try RecordFileReport.files(at: path)
             }
             let before = reports.count
             for file in files {
-                look { () throws(StateError) in
+                reportingErrors { () throws(DataDirectoryError) in
                     if let report = try RecordFileReport(file) { reports.append(report) }
                 }
             }
-            look { () throws(StateError) in try RecordFileReport.checkMarks(at: path) }
-            guard reports.count > before || !isSound else {
-                throw Stop("no records found in \(path)")
+            reportingErrors { () throws(DataDirectoryError) in
+                try RecordFileReport.verifyCheckpoint(at: path)
+            }
+            guard reports.count > before || !isValid else {
+                throw CommandError("no records found in \(path)")
             }
         }
         invocation.console.output.write(
             invocation.values.toggle("json")
-                ? InspectListing.json(reports) : InspectListing.table(reports))
-        return isSound && reports.allSatisfy { $0.damaged.isEmpty && $0.missing == 0 }
+                ? InspectFormatter.json(reports) : InspectFormatter.table(reports))
+        return isValid && reports.allSatisfy { $0.corruptRanges.isEmpty && $0.missingBytes == 0 }
             ? .success : .negative
     }
 }
 
 /// Formats reports on write-ahead log files as a table or JSON.
-enum InspectListing {
+enum InspectFormatter {
     static func table(_ reports: [RecordFileReport]) -> String {
         let rows = reports.map { report in
             [
                 report.path, state(report), report.latest.rfc3339,
-                grouped(report.values), grouped(report.deletes), grouped(report.notes),
-                grouped(report.used), grouped(report.size), report.owner.short,
+                grouped(report.values), grouped(report.tombstones), grouped(report.metadataRecords),
+                grouped(report.usedBytes), grouped(report.size), report.owner.short,
             ]
         }
         return TextTable.text(
@@ -64,12 +66,12 @@ enum InspectListing {
     private static func grouped(_ number: Int) -> String { BenchReport.grouped(number) }
 
     private static func state(_ report: RecordFileReport) -> String {
-        if let first = report.damaged.first {
-            let more = report.damaged.count - 1
+        if let first = report.corruptRanges.first {
+            let more = report.corruptRanges.count - 1
             return "corrupt at \(first.lowerBound)" + (more > 0 ? " and \(more) more" : "")
         }
-        if report.missing > 0 { return "truncated by \(report.missing) bytes" }
-        return report.torn > 0 ? "torn tail" : "valid"
+        if report.missingBytes > 0 { return "truncated by \(report.missingBytes) bytes" }
+        return report.tornBytes > 0 ? "torn tail" : "valid"
     }
 
     /// Returns one line of JSON per file.
@@ -80,14 +82,14 @@ enum InspectListing {
                 json.member("node", "\(report.owner)")
                 json.member("serial", report.serial)
                 json.member("values", report.values)
-                json.member("deletes", report.deletes)
-                json.member("metadata", report.notes)
-                json.member("used", report.used)
+                json.member("deletes", report.tombstones)
+                json.member("metadata", report.metadataRecords)
+                json.member("used", report.usedBytes)
                 json.member("bytes", report.size)
                 json.member("latest_ms", report.latest.milliseconds)
-                json.member("torn", report.torn)
-                json.member("missing", report.missing)
-                json.objects("corrupt", of: report.damaged) { json, range in
+                json.member("torn", report.tornBytes)
+                json.member("missing", report.missingBytes)
+                json.objects("corrupt", of: report.corruptRanges) { json, range in
                     json.member("offset", range.lowerBound)
                     json.member("bytes", range.count)
                 }

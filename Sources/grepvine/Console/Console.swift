@@ -8,14 +8,14 @@ struct Console: Sendable {
     let output: Output
     /// Standard error, for diagnostics only.
     let errors: Output
-    let variables: [String: Word]
+    let variables: [String: RawArgument]
     let hostName: String
     /// Reads an entire file, for `--config` and `@FILE` arguments.
-    let readFile: @Sendable (Word) throws(Stop) -> [UInt8]
+    let readFile: @Sendable (RawArgument) throws(CommandError) -> [UInt8]
 
     init(
-        output: Output, errors: Output, variables: [String: Word], hostName: String,
-        readFile: @escaping @Sendable (Word) throws(Stop) -> [UInt8]
+        output: Output, errors: Output, variables: [String: RawArgument], hostName: String,
+        readFile: @escaping @Sendable (RawArgument) throws(CommandError) -> [UInt8]
     ) {
         self.output = output
         self.errors = errors
@@ -28,12 +28,12 @@ struct Console: Sendable {
     static func process() -> Console {
         Console(
             output: Output(descriptor: STDOUT_FILENO),
-            errors: Output(descriptor: STDERR_FILENO), variables: ProcessFacts.environment,
-            hostName: HostName.own, readFile: FileBytes.read)
+            errors: Output(descriptor: STDERR_FILENO), variables: CurrentProcess.environment,
+            hostName: HostName.current, readFile: FileReader.read)
     }
 
     /// Writes one line to standard error and flushes it.
-    func say(_ message: String) {
+    func printMessage(_ message: String) {
         errors.write(message + "\n")
         _ = errors.flush()
     }

@@ -13,7 +13,7 @@ final class Output: @unchecked Sendable {
     private var pending: [UInt8] = []
     private var hasFailed = false
     /// Whether the reader closed the pipe early (EPIPE), as `head` does. This is not an error.
-    private var isReaderGone = false
+    private var isPipeBroken = false
 
     private static let bufferSize = 64 << 10
 
@@ -48,7 +48,7 @@ final class Output: @unchecked Sendable {
     func flush() -> Bool {
         lock.withLock {
             drain()
-            return !hasFailed || isReaderGone
+            return !hasFailed || isPipeBroken
         }
     }
 
@@ -64,7 +64,7 @@ final class Output: @unchecked Sendable {
             } else if errno == EAGAIN {
                 waitUntilWritable(descriptor)
             } else if errno != EINTR {
-                isReaderGone = errno == EPIPE
+                isPipeBroken = errno == EPIPE
                 hasFailed = true
             }
         }

@@ -15,7 +15,7 @@ extension Command {
             "With --files, searches local files like `rg -uu --sort path`: in path order,"
                 + " including hidden and ignored files.",
         ],
-        refusals: GrepRefusals.reasons
+        unsupportedFlags: UnsupportedGrepFlags.reasons
     ) { invocation in
         let request = try GrepRequest(
             invocation.values, arguments: invocation.arguments, console: invocation.console)
@@ -47,31 +47,31 @@ struct GrepRun {
     func run(_ client: Client) async throws -> ExitCode {
         var printer = GrepPrinter(request.style)
         var summary = GrepSummary()
-        let start = ProcessFacts.monotonicNanoseconds
+        let start = CurrentProcess.monotonicNanoseconds
         var bytes: [UInt8] = []
         for try await event in client.grep(request.query) {
             switch event {
             case .hit(let hit):
                 printer.print(hit, to: &bytes)
-                show(&bytes)
+                writeOutput(&bytes)
                 // The output is closed. Leaving the loop cancels the search on all nodes.
                 if console.output.isClosed { return .success }
             case .summary(let last): summary = last
             }
         }
-        let elapsed = Duration.nanoseconds(ProcessFacts.monotonicNanoseconds - start)
+        let elapsed = Duration.nanoseconds(CurrentProcess.monotonicNanoseconds - start)
         printer.finish(summary, elapsed: elapsed, to: &bytes)
-        show(&bytes)
+        writeOutput(&bytes)
         _ = console.output.flush()
-        let verdict = GrepVerdict(
-            summary, foundSomething: printer.statistics.documents > 0,
+        let outcome = GrepOutcome(
+            summary, hasMatches: printer.statistics.documents > 0,
             query: request.isQuiet ? nil : request.query, isTerminal: console.errors.isTerminal)
-        for message in verdict.messages { console.say("grepvine: \(message)") }
-        return verdict.code
+        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        return outcome.code
     }
 
     /// Writes out `bytes`, flushing immediately only on a terminal.
-    private func show(_ bytes: inout [UInt8]) {
+    private func writeOutput(_ bytes: inout [UInt8]) {
         if !request.isQuiet { console.output.write(bytes: bytes) }
         bytes.removeAll(keepingCapacity: true)
         if console.output.isTerminal { _ = console.output.flush() }

@@ -14,9 +14,9 @@ struct GrepExplanation {
 
     func run(_ client: Client) async throws -> ExitCode {
         var query = query
-        query.output = .counts
+        query.output = .lineCounts
         let plan = try? TrigramPlan(query)
-        let start = ProcessFacts.monotonicNanoseconds
+        let start = CurrentProcess.monotonicNanoseconds
         var (documents, lines) = (0, 0)
         var summary = GrepSummary()
         for try await event in client.grep(query) {
@@ -27,31 +27,32 @@ struct GrepExplanation {
             case .summary(let last): summary = last
             }
         }
-        let elapsed = ProcessFacts.monotonicNanoseconds - start
-        console.output.write((plan?.description ?? "") + "\n" + Self.table(summary.searches))
+        let elapsed = CurrentProcess.monotonicNanoseconds - start
+        console.output.write((plan?.description ?? "") + "\n" + Self.table(summary.nodeStats))
         console.output.write(
             "\(lines) lines in \(documents) documents, \(Self.milliseconds(elapsed)) ms\n")
-        let verdict = GrepVerdict(summary, foundSomething: lines > 0, query: query)
-        for message in verdict.messages { console.say("grepvine: \(message)") }
-        return verdict.code
+        let outcome = GrepOutcome(summary, hasMatches: lines > 0, query: query)
+        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        return outcome.code
     }
 
-    static func table(_ searches: [NodeSearch]) -> String {
-        let head = [
+    static func table(_ searches: [NodeSearchStats]) -> String {
+        let header = [
             "node", "segments", "blocks", "candidates", "bytes indexed", "scanned", "skipped",
             "documents", "ms",
         ]
         let rows = searches.map { search in
-            let work = search.work
+            let work = search.stats
             let numbers = [
-                work.segments, work.units, work.candidates, work.indexedBytes, work.scannedBytes,
+                work.segments, work.blocks, work.candidateBlocks, work.indexedBytes,
+                work.scannedBytes,
                 work.skippedBytes, work.documents,
             ]
             return [search.name.isEmpty ? "\(search.node)" : search.name]
                 + numbers.map { BenchReport.grouped(Int(clamping: $0)) }
                 + [milliseconds(Int64(clamping: work.nanoseconds))]
         }
-        return TextTable.text([head] + rows, leftAligned: 1)
+        return TextTable.text([header] + rows, leftAligned: 1)
     }
 
     private static func milliseconds(_ nanoseconds: Int64) -> String {

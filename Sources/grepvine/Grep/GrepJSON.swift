@@ -90,15 +90,15 @@ struct GrepJSON {
 
     /// Writes the members of a duration. ripgrep sorts members by name only in its summary.
     private static func write(_ time: Duration, isSorted: Bool, to json: inout JSONWriter) {
-        let (whole, rest) = max(0, time.wholeNanoseconds)
+        let (wholeSeconds, rest) = max(0, time.wholeNanoseconds)
             .quotientAndRemainder(dividingBy: 1_000_000_000)
         let human = "\(seconds(time))s"
         if isSorted {
             json.member("human", human)
             json.member("nanos", rest)
-            json.member("secs", whole)
+            json.member("secs", wholeSeconds)
         } else {
-            json.member("secs", whole)
+            json.member("secs", wholeSeconds)
             json.member("nanos", rest)
             json.member("human", human)
         }

@@ -6,12 +6,12 @@ struct GrepPrinter {
     private(set) var statistics = GrepStatistics()
     private var hasPrintedLines = false
     /// The state of the document being printed, while more of its hits are to come.
-    private var begun: Begun?
+    private var current: DocumentProgress?
     private let linePrinter: LinePrinter
     private let json = GrepJSON()
 
     /// Running totals for a document whose hits arrive in several batches.
-    private struct Begun {
+    private struct DocumentProgress {
         /// The line number that would continue the current group without a separator.
         var nextLine: Int
         var matchingLines = 0
@@ -28,15 +28,15 @@ struct GrepPrinter {
     /// marks the final one. `isExplicit` means that the file was given on the command line, so it
     /// was searched even if binary.
     mutating func print(
-        _ hit: DocumentHit, isNamed: Bool = false, isLast: Bool = true, to bytes: inout [UInt8]
+        _ hit: DocumentHit, isExplicit: Bool = false, isLast: Bool = true, to bytes: inout [UInt8]
     ) {
         let start = bytes.count
-        let isFirst = begun == nil
-        var document = begun ?? Begun(nextLine: hit.lines.first?.number ?? 1)
+        let isFirst = current == nil
+        var document = current ?? DocumentProgress(nextLine: hit.lines.first?.number ?? 1)
         document.matchingLines += hit.matchingLines
         document.matches += hit.matches
-        switch style.form {
-        case .lines: printLines(hit, isNamed, isFirst: isFirst, &document, to: &bytes)
+        switch style.format {
+        case .lines: printLines(hit, isExplicit, isFirst: isFirst, &document, to: &bytes)
         case .counts: printCount(hit.matchingLines, hit.key, to: &bytes)
         case .matchCounts: printCount(hit.matches, hit.key, to: &bytes)
         case .keys:
@@ -47,13 +47,13 @@ struct GrepPrinter {
             for line in hit.lines { json.append(line, of: hit.key, to: &bytes) }
         }
         document.printed += bytes.count - start
-        if style.form == .json, isLast {
-            var whole = hit
-            (whole.matchingLines, whole.matches) = (document.matchingLines, document.matches)
-            json.end(whole, printed: document.printed, to: &bytes)
+        if style.format == .json, isLast {
+            var totals = hit
+            (totals.matchingLines, totals.matches) = (document.matchingLines, document.matches)
+            json.end(totals, printed: document.printed, to: &bytes)
         }
         statistics.add(hit, isFirst: isFirst, printed: bytes.count - start)
-        begun = isLast ? nil : document
+        current = isLast ? nil : document
     }
 
     /// Appends the JSON summary or the `--stats` output. `elapsed` is the duration of the entire
@@ -61,7 +61,7 @@ struct GrepPrinter {
     mutating func finish(
         _ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]
     ) {
-        if style.form == .json {
+        if style.format == .json {
             json.append(summary, statistics, elapsed: elapsed, to: &bytes)
         } else if style.statistics {
             statistics.append(summary, elapsed: elapsed, to: &bytes)
@@ -69,7 +69,7 @@ struct GrepPrinter {
     }
 
     private mutating func printLines(
-        _ hit: DocumentHit, _ isNamed: Bool, isFirst: Bool, _ document: inout Begun,
+        _ hit: DocumentHit, _ isExplicit: Bool, isFirst: Bool, _ document: inout DocumentProgress,
         to bytes: inout [UInt8]
     ) {
         if isFirst, !hit.lines.isEmpty { printPrelude(hit.key, to: &bytes) }
@@ -81,8 +81,8 @@ struct GrepPrinter {
             linePrinter.print(line, of: hit.key, to: &bytes)
         }
         if let offset = hit.binaryOffset {
-            let isCut = style.skipsBinary && !isNamed
-            printBinary(hit.key, at: offset, isCut: isCut, to: &bytes)
+            let stoppedEarly = style.skipsBinary && !isExplicit
+            printBinary(hit.key, at: offset, stoppedEarly: stoppedEarly, to: &bytes)
         }
     }
 
@@ -107,17 +107,17 @@ struct GrepPrinter {
 
     /// Appends ripgrep's notice for a binary document, which explains why no more lines follow.
     private mutating func printBinary(
-        _ key: Key, at offset: Int, isCut: Bool, to bytes: inout [UInt8]
+        _ key: Key, at offset: Int, stoppedEarly: Bool, to bytes: inout [UInt8]
     ) {
         if style.showsKeys {
             linePrinter.print(key: key, to: &bytes)
             bytes += ": ".utf8
         }
-        let place = "(found \"\\0\" byte around offset \(offset))\n"
+        let location = "(found \"\\0\" byte around offset \(offset))\n"
         bytes +=
-            isCut
-            ? "WARNING: stopped searching binary file after match \(place)".utf8
-            : "binary file matches \(place)".utf8
+            stoppedEarly
+            ? "WARNING: stopped searching binary file after match \(location)".utf8
+            : "binary file matches \(location)".utf8
         hasPrintedLines = true
     }
 

@@ -12,32 +12,33 @@ struct GrepRequest {
 
     /// The first of `arguments` is the pattern, unless `-e` or `-f` was given.
     init(
-        _ values: Values, arguments: [Word], console: Console
-    ) throws(Stop) {
+        _ values: ResolvedSettings, arguments: [RawArgument], console: Console
+    ) throws(CommandError) {
         var arguments = arguments[...]
         let patterns = try Self.patterns(values, &arguments, console)
         isQuiet = values.toggle("quiet")
         if values.toggle("files") {
             guard values.optionalInteger("limit") == nil else {
-                throw Stop("--limit cannot be used with --files; use -m to limit the matches per file")
+                throw CommandError(
+                    "--limit cannot be used with --files; use -m to limit the matches per file")
             }
             for flag in ["cursor", "max-bytes", "max-reply-bytes"]
             where values.optionalText(flag) != nil {
-                throw Stop("--\(flag) cannot be used with --files")
+                throw CommandError("--\(flag) cannot be used with --files")
             }
             guard !values.toggle("explain") else {
-                throw Stop("--explain cannot be used with --files")
+                throw CommandError("--explain cannot be used with --files")
             }
             guard values.texts("at-least").isEmpty else {
-                throw Stop("--at-least cannot be used with --files")
+                throw CommandError("--at-least cannot be used with --files")
             }
             files = FileSelection(values, paths: arguments.map(\.bytes))
         } else if let flag = ["max-depth", "max-filesize"].first(where: {
             values.optionalText($0) != nil
         }) {
-            throw Stop("--\(flag) requires --files")
+            throw CommandError("--\(flag) requires --files")
         } else if let extra = arguments.first {
-            throw Stop(
+            throw CommandError(
                 "unexpected argument `\(extra)`; use --prefix or --glob to select keys,"
                     + " or --files to search local files")
         } else {
@@ -45,75 +46,75 @@ struct GrepRequest {
         }
         query = Self.query(of: patterns, values)
         query.filter = try Self.filter(values)
-        query.atLeast = try Self.seen(values)
+        query.atLeast = try Self.minVersions(values)
         style = GrepStyle(values, console, files)
-        try settleForm(values)
-        settleContext(values)
-        settleBinary(values)
+        try configureFormat(values)
+        configureContext(values)
+        configureBinaryMode(values)
     }
 
     private static func patterns(
-        _ values: Values, _ arguments: inout ArraySlice<Word>, _ console: Console
-    ) throws(Stop) -> [String] {
+        _ values: ResolvedSettings, _ arguments: inout ArraySlice<RawArgument>, _ console: Console
+    ) throws(CommandError) -> [String] {
         var patterns = values.texts("regexp")
-        for path in values.words("file") {
+        for path in values.rawValues("file") {
             let lines = try console.readFile(path == "-" ? "/dev/stdin" : path).split(
                 separator: .lineFeed, omittingEmptySubsequences: false)
             for (index, line) in lines.enumerated() where index < lines.count - 1 || !line.isEmpty {
                 let line = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
                 guard let text = String(validating: line, as: UTF8.self) else {
-                    throw Stop("\(path): line \(index + 1) is not valid UTF-8")
+                    throw CommandError("\(path): line \(index + 1) is not valid UTF-8")
                 }
                 patterns.append(text)
             }
         }
         if patterns.isEmpty, values.texts("file").isEmpty {
             guard let first = arguments.popFirst() else {
-                throw Stop(
+                throw CommandError(
                     "no pattern given; use -l '' to list all text documents that match"
                         + " the filters")
             }
             guard let text = first.text else {
-                throw Stop("the pattern `\(first)` is not valid UTF-8")
+                throw CommandError("the pattern `\(first)` is not valid UTF-8")
             }
             patterns = [text]
         }
         return patterns
     }
 
-    private static func query(of patterns: [String], _ values: Values) -> GrepQuery {
+    private static func query(of patterns: [String], _ values: ResolvedSettings) -> GrepQuery {
         let isLiteral = values.toggle("fixed-strings")
-        let wholeLines =
-            values.latest(of: ["line-regexp", "word-regexp"]) == "line-regexp"
+        let matchesEntireLines =
+            values.lastEnabled(of: ["line-regexp", "word-regexp"]) == "line-regexp"
         var query: GrepQuery
-        if patterns.count == 1, !wholeLines {
+        if patterns.count == 1, !matchesEntireLines {
             query = GrepQuery(patterns[0])
             query.options.isLiteral = isLiteral
         } else {
             let branches = patterns.map { "(?:\(isLiteral ? escaped($0) : $0))" }
             // An empty pattern list becomes an empty character class, which matches no line.
             let joined = branches.isEmpty ? "[^\\x00-\\x{10FFFF}]" : branches.joined(separator: "|")
-            query = GrepQuery(wholeLines ? "^(?:\(joined))$" : joined)
+            query = GrepQuery(matchesEntireLines ? "^(?:\(joined))$" : joined)
         }
         query.options.ignoresCase =
-            switch values.latest(of: ["ignore-case", "case-sensitive", "smart-case"]) {
+            switch values.lastEnabled(of: ["ignore-case", "case-sensitive", "smart-case"]) {
             case "ignore-case": true
-            case "smart-case": !patterns.contains { SmartCase.hasCapital($0, isLiteral) }
+            case "smart-case": !patterns.contains { SmartCase.hasUppercase($0, isLiteral) }
             default: false
             }
-        query.options.wholeWords = values.toggle("word-regexp") && !wholeLines
+        query.options.wholeWords = values.toggle("word-regexp") && !matchesEntireLines
         query.options.inverted = values.toggle("invert-match")
         query.options.endsLinesWithCRLF = values.toggle("crlf")
-        query.keyPrefix = values.word("prefix")?.bytes ?? []
+        query.keyPrefix = values.rawValue("prefix")?.bytes ?? []
         query.limit = values.optionalInteger("limit")
         query.cursor = values.optionalText("cursor")
         query.maxBytes = values.optionalByteCount("max-bytes")
-        query.maxAnswer = values.optionalByteCount("max-reply-bytes")
+        query.maxReplyBytes = values.optionalByteCount("max-reply-bytes")
         query.limitPerDocument = values.optionalInteger("max-count")
         return query
     }
 
-    private static func filter(_ values: Values) throws(Stop) -> DocumentFilter {
+    private static func filter(_ values: ResolvedSettings) throws(CommandError) -> DocumentFilter {
         var filter = DocumentFilter()
         filter.globs = values.texts("glob")
         filter.contentType = values.optionalText("content-type").map(ContentType.init(name:))
@@ -122,70 +123,75 @@ struct GrepRequest {
             do throws(PatternError) {
                 filter.jsonPath = try JSONFilter.joined(filter.jsonPath, path)
             } catch {
-                throw Stop("--json-path: \(error)")
+                throw CommandError("--json-path: \(error)")
             }
         }
         try check(filter)
         return filter
     }
 
-    static func check(_ filter: DocumentFilter) throws(Stop) {
-        guard filter.globs.count <= DocumentFilter.mostGlobs else {
-            throw Stop("--glob is given \(filter.globs.count) times, the limit is 64")
+    static func check(_ filter: DocumentFilter) throws(CommandError) {
+        guard filter.globs.count <= DocumentFilter.maxGlobs else {
+            throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
         }
     }
 
-    private static func seen(_ values: Values) throws(Stop) -> [GrepQuery.Seen] {
-        var seen: [GrepQuery.Seen] = []
-        for text in values.words("at-least") {
-            guard let one = GrepQuery.Seen(text.bytes) else {
-                throw Stop(
+    private static func minVersions(_ values: ResolvedSettings) throws(CommandError) -> [GrepQuery
+        .KeyVersion]
+    {
+        var minVersions: [GrepQuery.KeyVersion] = []
+        for text in values.rawValues("at-least") {
+            guard let keyVersion = GrepQuery.KeyVersion(text.bytes) else {
+                throw CommandError(
                     "--at-least: invalid value `\(text)`; expected KEY=VERSION, with the"
                         + " version exactly as grepvine printed it")
             }
-            seen.append(one)
+            minVersions.append(keyVersion)
         }
-        return seen
+        return minVersions
     }
 
     /// Selects the output format. Counting takes precedence over listing keys, as in ripgrep.
-    private mutating func settleForm(_ values: Values) throws(Stop) {
+    private mutating func configureFormat(_ values: ResolvedSettings) throws(CommandError) {
         let counts = values.toggle("count") || values.toggle("count-matches")
         let keys = values.toggle("files-with-matches") || values.toggle("files-without-match")
         if values.toggle("json") {
-            if counts || keys { throw Stop("--json cannot be used with --count, --count-matches,"
-                + " --files-with-matches or --files-without-match") }
-            style.form = .json
+            if counts || keys {
+                throw CommandError(
+                    "--json cannot be used with --count, --count-matches,"
+                        + " --files-with-matches or --files-without-match")
+            }
+            style.format = .json
         } else if counts {
             let countsMatches = values.toggle("count-matches") || style.onlyMatching
-            style.form = countsMatches && !query.options.inverted ? .matchCounts : .counts
-            query.output = style.form == .counts ? .counts : .matchCounts
+            style.format = countsMatches && !query.options.inverted ? .matchCounts : .counts
+            query.output = style.format == .counts ? .lineCounts : .matchCounts
         } else if keys || isQuiet {
-            style.form = .keys
+            style.format = .keys
             query.output = values.toggle("files-without-match") ? .keysWithoutMatch : .keys
         }
         if isQuiet, query.limit == nil { query.limit = 1 }
     }
 
-    private mutating func settleContext(_ values: Values) {
+    private mutating func configureContext(_ values: ResolvedSettings) {
         guard query.output == .lines else { return }
         let both = values.optionalInteger("context") ?? 0
-        query.before = values.optionalInteger("before-context") ?? both
-        query.after = values.optionalInteger("after-context") ?? both
-        style.hasContext = query.before > 0 || query.after > 0
+        query.contextBefore = values.optionalInteger("before-context") ?? both
+        query.contextAfter = values.optionalInteger("after-context") ?? both
+        style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
     }
 
     /// Selects how binary documents are handled. By default they are skipped, like files that
     /// ripgrep finds in a directory.
-    private mutating func settleBinary(_ values: Values) {
+    private mutating func configureBinaryMode(_ values: ResolvedSettings) {
         if values.toggle("text") {
-            query.binary = .isText
+            query.binary = .text
         } else {
-            query.binary = values.toggle("binary") ? .isReported : .isSkipped
+            query.binary = values.toggle("binary") ? .report : .skip
         }
-        style.skipsBinary = query.binary == .isSkipped
+        style.skipsBinary = query.binary == .skip
         // JSON output contains all hits and reports the offset of the NUL byte.
-        if query.binary == .isReported, style.form == .json { query.binary = .endsLines }
+        if query.binary == .report, style.format == .json { query.binary = .splitAtNUL }
     }
 
     /// Escapes `text` so that it matches literally in a regular expression.

@@ -1,6 +1,6 @@
 extension GrepStyle {
     /// Builds the style from the command's flags. `GrepRequest` sets the output format afterwards.
-    init(_ values: Values, _ console: Console, _ files: FileSelection?) {
+    init(_ values: ResolvedSettings, _ console: Console, _ files: FileSelection?) {
         self.init()
         let isTerminal = console.output.isTerminal
         let isPretty = values.toggle("pretty")
@@ -24,15 +24,15 @@ extension GrepStyle {
         setSeparators(values)
     }
 
-    private mutating func setSeparators(_ values: Values) {
-        if let word = values.word("field-match-separator") {
-            matchSeparator = Self.unescaped(word.bytes)
+    private mutating func setSeparators(_ values: ResolvedSettings) {
+        if let separator = values.rawValue("field-match-separator") {
+            matchSeparator = Self.unescaped(separator.bytes)
         }
-        if let word = values.word("field-context-separator") {
-            contextFieldSeparator = Self.unescaped(word.bytes)
+        if let separator = values.rawValue("field-context-separator") {
+            contextFieldSeparator = Self.unescaped(separator.bytes)
         }
-        if let word = values.word("context-separator") {
-            groupSeparator = Self.unescaped(word.bytes)
+        if let separator = values.rawValue("context-separator") {
+            groupSeparator = Self.unescaped(separator.bytes)
         }
         if values.toggle("no-context-separator") { groupSeparator = nil }
     }

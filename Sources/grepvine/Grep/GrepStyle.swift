@@ -1,7 +1,7 @@
 /// The output options of `grep`, which correspond to ripgrep's flags.
 struct GrepStyle: Hashable, Sendable {
     /// The kind of output printed for each matching document.
-    enum Form: Hashable, Sendable {
+    enum Format: Hashable, Sendable {
         /// Matching lines and any context lines.
         case lines
         /// The number of matching lines in each document.
@@ -14,7 +14,7 @@ struct GrepStyle: Hashable, Sendable {
         case json
     }
 
-    var form = Form.lines
+    var format = Format.lines
     var showsKeys = true
     /// Prints each key once, above its lines (`--heading`).
     var heading = false

@@ -8,9 +8,9 @@ struct LinePrinter {
     init(_ style: GrepStyle) { self.style = style }
 
     func print(key: Key, to bytes: inout [UInt8]) {
-        if style.color { bytes += GrepPaint.key }
+        if style.color { bytes += GrepColors.key }
         bytes += key.bytes
-        if style.color { bytes += GrepPaint.reset }
+        if style.color { bytes += GrepColors.reset }
     }
 
     func print(_ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]) {
@@ -50,20 +50,20 @@ struct LinePrinter {
             bytes += style.endsKeysWithNUL ? [0] : separator
         }
         if style.lineNumbers {
-            if style.color { bytes += GrepPaint.line }
+            if style.color { bytes += GrepColors.line }
             bytes += String(line.number).utf8
-            if style.color { bytes += GrepPaint.reset }
+            if style.color { bytes += GrepColors.reset }
             bytes += separator
         }
-        if style.columns, let column { printPlain(column + 1, separator, to: &bytes) }
-        if style.offsets { printPlain(offset, separator, to: &bytes) }
+        if style.columns, let column { printUncolored(column + 1, separator, to: &bytes) }
+        if style.offsets { printUncolored(offset, separator, to: &bytes) }
     }
 
     /// Prints a numeric field that has no colour. ripgrep still surrounds it with reset sequences.
-    private func printPlain(_ number: Int, _ separator: [UInt8], to bytes: inout [UInt8]) {
-        if style.color { bytes += GrepPaint.reset }
+    private func printUncolored(_ number: Int, _ separator: [UInt8], to bytes: inout [UInt8]) {
+        if style.color { bytes += GrepColors.reset }
         bytes += String(number).utf8
-        if style.color { bytes += GrepPaint.reset }
+        if style.color { bytes += GrepColors.reset }
         bytes += separator
     }
 
@@ -73,14 +73,14 @@ struct LinePrinter {
         _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
-        let paints = style.color && !matches.isEmpty
+        let highlights = style.color && !matches.isEmpty
         let trimmed = trimmed(text)
         // Highlighted lines are checked against `--max-columns` before trimming, as in ripgrep.
-        if let limit = style.maxColumns, limit > 0, (paints ? text : trimmed).count > limit {
-            return printLong(paints ? text : trimmed, line, matches, to: &bytes)
+        if let limit = style.maxColumns, limit > 0, (highlights ? text : trimmed).count > limit {
+            return printLongLine(highlights ? text : trimmed, line, matches, to: &bytes)
         }
-        if paints {
-            paint(withoutEnd(trimmed), matches, to: &bytes)
+        if highlights {
+            highlight(withoutLineEnding(trimmed), matches, to: &bytes)
             bytes += style.lineEnd
         } else {
             bytes += trimmed
@@ -96,40 +96,40 @@ struct LinePrinter {
         }
     }
 
-    private func withoutEnd(_ text: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    private func withoutLineEnding(_ text: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
         guard text.last == .lineFeed else { return text }
         let rest = text.dropLast()
         return style.endsLinesWithCRLF && rest.last == 13 ? rest.dropLast() : rest
     }
 
     /// Appends `text` with its matches highlighted. Adjacent matches share one escape sequence.
-    private func paint(
+    private func highlight(
         _ text: ArraySlice<UInt8>, _ matches: [Range<Int>], to bytes: inout [UInt8]
     ) {
         var position = text.startIndex
-        var isPainting = false
+        var isHighlighting = false
         for match in matches where !match.isEmpty && match.upperBound > position {
             if match.lowerBound >= text.endIndex { break }
             if match.lowerBound > position {
-                if isPainting { bytes += GrepPaint.reset }
-                isPainting = false
+                if isHighlighting { bytes += GrepColors.reset }
+                isHighlighting = false
                 bytes += text[position..<match.lowerBound]
                 position = match.lowerBound
             }
-            if !isPainting, position < text.endIndex { bytes += GrepPaint.match }
-            isPainting = true
+            if !isHighlighting, position < text.endIndex { bytes += GrepColors.match }
+            isHighlighting = true
             let end = min(match.upperBound, text.endIndex)
             bytes += text[position..<end]
             position = end
         }
-        if isPainting { bytes += GrepPaint.reset }
+        if isHighlighting { bytes += GrepColors.reset }
         bytes += text[position...]
     }
 }
 
 extension LinePrinter {
     /// Prints the placeholder or preview for a line longer than `--max-columns`.
-    private func printLong(
+    private func printLongLine(
         _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
@@ -143,9 +143,9 @@ extension LinePrinter {
             }
             return
         }
-        let shown = trimmed(withoutEnd(Graphemes.prefix(limit, of: text)))
+        let shown = trimmed(withoutLineEnding(Graphemes.prefix(limit, of: text)))
         if style.color, !matches.isEmpty {
-            paint(shown, matches, to: &bytes)
+            highlight(shown, matches, to: &bytes)
         } else {
             bytes += shown
         }
@@ -172,12 +172,14 @@ enum Graphemes {
         // In practice no grapheme cluster exceeds 64 bytes, so the rest need not be decoded.
         let head = text.prefix(count < 1 << 20 ? count * 64 : text.count)
         guard let decoded = String(validating: head, as: UTF8.self) else {
-            return broken(count, of: text)
+            return prefixOfInvalidUTF8(count, of: text)
         }
         return text.prefix(decoded.prefix(count).utf8.count)
     }
 
-    private static func broken(_ count: Int, of text: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+    private static func prefixOfInvalidUTF8(_ count: Int, of text: ArraySlice<UInt8>) -> ArraySlice<
+        UInt8
+    > {
         var end = text.startIndex
         for _ in 0..<count where end < text.endIndex {
             end += 1

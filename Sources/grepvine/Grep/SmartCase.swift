@@ -1,8 +1,8 @@
 /// Detects uppercase literals in a pattern, which make `--smart-case` match case-sensitively.
 enum SmartCase {
     /// Returns whether the pattern has an uppercase literal. Escapes and names, as in `\S`,
-    /// `\p{Lu}` and `(?P<Name>`, do not count.
-    static func hasCapital(_ pattern: String, _ isLiteral: Bool) -> Bool {
+    /// `\p{Lu}` and `(?P<Hostname>`, do not count.
+    static func hasUppercase(_ pattern: String, _ isLiteral: Bool) -> Bool {
         var rest = pattern[...]
         while let letter = rest.popFirst() {
             if letter == "\\", !isLiteral {

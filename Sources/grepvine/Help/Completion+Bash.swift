@@ -37,8 +37,8 @@ extension Completion {
     /// The `case` branches for command groups such as `config`, which complete the subcommand and
     /// append it to `$command`.
     private static var groups: String {
-        tree.filter { !$0.below.isEmpty }.map { group in
-            let words = group.below.map { lastWord(of: $0) }.joined(separator: " ")
+        tree.filter { !$0.subcommands.isEmpty }.map { group in
+            let words = group.subcommands.map { lastWord(of: $0) }.joined(separator: " ")
             return """
                             \(group.word))
                                 if ((COMP_CWORD == 2)); then words=\(quoted(words)); fi

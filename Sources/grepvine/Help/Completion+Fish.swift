@@ -11,12 +11,12 @@ extension Completion {
         for entry in tree {
             lines.append(
                 "complete -c grepvine -n 'test (count (commandline -opc)) -eq 1' -a \(entry.word)"
-                    + " -d \(quoted(brief(entry.summary)))")
-            for command in entry.below {
+                    + " -d \(quoted(firstSentence(entry.summary)))")
+            for command in entry.subcommands {
                 lines.append(
                     "complete -c grepvine -n '__grepvine_is \(entry.word); and test (count"
                         + " (commandline -opc)) -eq 2' -a \(lastWord(of: command)) -d "
-                        + quoted(brief(command.summary)))
+                        + quoted(firstSentence(command.summary)))
             }
         }
         for command in Command.all {
@@ -37,6 +37,6 @@ extension Completion {
         } else {
             option += isFile(setting.kind) ? "-r -F " : "-x "
         }
-        return option + "-d " + quoted(brief(setting.help))
+        return option + "-d " + quoted(firstSentence(setting.help))
     }
 }

@@ -28,13 +28,14 @@ extension Completion {
     }
 
     private static func menu(_ entries: [(String, String)]) -> String {
-        entries.map { quoted("\($0.0):\(brief($0.1))") }.joined(separator: " ")
+        entries.map { quoted("\($0.0):\(firstSentence($0.1))") }.joined(separator: " ")
     }
 
     private static var groups: String {
-        tree.filter { !$0.below.isEmpty }.map { group in
-            let below = menu(group.below.map { (lastWord(of: $0), $0.summary) })
-            return "        \(group.word)) below=(\(below)); command=\"$command $words[3]\" ;;"
+        tree.filter { !$0.subcommands.isEmpty }.map { group in
+            let subcommands = menu(group.subcommands.map { (lastWord(of: $0), $0.summary) })
+            return
+                "        \(group.word)) below=(\(subcommands)); command=\"$command $words[3]\" ;;"
         }.joined(separator: "\n")
     }
 
@@ -47,7 +48,7 @@ extension Completion {
 
     /// Returns the `_arguments` specification of a flag: `--flag=[description]:VALUE:(choices)`.
     private static func argument(_ setting: Setting) -> String {
-        let help = brief(setting.help).flatMap { letter -> [Character] in
+        let help = firstSentence(setting.help).flatMap { letter -> [Character] in
             "[]:\\".contains(letter) ? ["\\", letter] : [letter]
         }
         let head = (setting.kind.isList ? "*" : "") + "--\(setting.flag)"

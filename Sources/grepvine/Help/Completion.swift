@@ -12,14 +12,14 @@ enum Completion {
     }
 
     /// The top-level commands, each with its subcommands if it is a group such as `backup`.
-    static var tree: [(word: String, summary: String, below: [Command])] {
-        var tree: [(word: String, summary: String, below: [Command])] = []
+    static var tree: [(word: String, summary: String, subcommands: [Command])] {
+        var tree: [(word: String, summary: String, subcommands: [Command])] = []
         for command in Command.all {
             let words = command.name.split(separator: " ").map(String.init)
             if words.count == 1 {
                 tree.append((words[0], command.summary, []))
-            } else if let place = tree.firstIndex(where: { $0.word == words[0] }) {
-                tree[place].below.append(command)
+            } else if let index = tree.firstIndex(where: { $0.word == words[0] }) {
+                tree[index].subcommands.append(command)
             } else {
                 tree.append((words[0], "Subcommands of \(words[0]).", [command]))
             }
@@ -51,7 +51,7 @@ enum Completion {
     }
 
     /// Returns the first sentence of `help` without its full stop, for a completion menu.
-    static func brief(_ help: String) -> String {
+    static func firstSentence(_ help: String) -> String {
         let end = help.firstRange(of: ". ")?.lowerBound ?? help.endIndex
         let text = help[..<end]
         return String(text.last == "." ? text.dropLast() : text)
@@ -69,18 +69,21 @@ extension Command {
     static let completion = Command(
         "completion", arguments: "SHELL", arity: 1...1,
         summary: "Print the completion script for bash, zsh or fish.",
-        details: ["`make install` installs all three scripts in the shells' completion directories."]
+        details: [
+            "`make install` installs all three scripts in the shells' completion directories."
+        ]
     ) { invocation in
         let shell = "\(invocation.arguments[0])"
         guard let script = Completion.script(for: shell) else {
             let shells = Completion.shells.joined(separator: ", ")
-            throw Stop("unsupported shell `\(shell)`; supported shells: \(shells)")
+            throw CommandError("unsupported shell `\(shell)`; supported shells: \(shells)")
         }
         invocation.console.output.write(script)
         return .success
     }
 
-    static let man = Command("man", summary: "Print the manual page in roff format.") { invocation in
+    static let man = Command("man", summary: "Print the manual page in roff format.") {
+        invocation in
         invocation.console.output.write(ManualPage.text)
         return .success
     }

@@ -3,11 +3,11 @@ struct Example: Hashable, Sendable {
     /// The arguments after `grepvine` in shell syntax; an argument that contains spaces is
     /// single-quoted.
     let line: String
-    let meaning: String
+    let explanation: String
 
-    init(_ line: String, _ meaning: String) {
+    init(_ line: String, _ explanation: String) {
         self.line = line
-        self.meaning = meaning
+        self.explanation = explanation
     }
 }
 
@@ -45,29 +45,43 @@ extension Command {
         ],
         "load": [
             Example("load docs/ README.md", "load README.md and all files under docs/"),
-            Example("load /srv/wiki --strip /srv/ --prefix en:", "store /srv/wiki/home under the key en:wiki/home, and so on"),
+            Example(
+                "load /srv/wiki --strip /srv/ --prefix en:",
+                "store /srv/wiki/home under the key en:wiki/home, and so on"),
         ],
         "grep": [
-            Example("grep -i 'time.?out' --prefix logs/", "search keys that begin with logs/, ignoring case"),
+            Example(
+                "grep -i 'time.?out' --prefix logs/",
+                "search keys that begin with logs/, ignoring case"),
             Example(
                 "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
                 "list the keys of matching JSON documents that satisfy both conditions"),
-            Example("grep -n 'func main' --files src/", "search local files instead of the cluster"),
+            Example(
+                "grep -n 'func main' --files src/", "search local files instead of the cluster"),
         ],
         "keys": [
             Example("keys --prefix users/", "list the keys that begin with users/"),
             Example("keys -g '*.json' --count", "count the keys that match a glob"),
         ],
         "inspect": [
-            Example("inspect /var/lib/grepvine", "verify a node's write-ahead log and print one line per file")
+            Example(
+                "inspect /var/lib/grepvine",
+                "verify a node's write-ahead log and print one line per file")
         ],
         "backup create": [
-            Example("backup create /backups/monday", "back up the cluster while it keeps serving requests")
+            Example(
+                "backup create /backups/monday",
+                "back up the cluster while it keeps serving requests")
         ],
-        "backup verify": [Example("backup verify /backups/monday", "exit with code 0 if the backup is valid")],
-        "backup list": [Example("backup list /backups", "show the start time, state and size of each backup")],
+        "backup verify": [
+            Example("backup verify /backups/monday", "exit with code 0 if the backup is valid")
+        ],
+        "backup list": [
+            Example("backup list /backups", "show the start time, state and size of each backup")
+        ],
         "restore": [
-            Example("restore /backups/monday --server 10.0.0.9", "restore into a new, empty cluster")
+            Example(
+                "restore /backups/monday --server 10.0.0.9", "restore into a new, empty cluster")
         ],
         "get": [Example("get greeting", "print the exact bytes of the value")],
         "set": [
@@ -85,41 +99,66 @@ extension Command {
             Example("expire greeting never", "remove the key's expiry"),
         ],
         "lock": [
-            Example("lock nightly-report -- make report", "run the job on only one machine at a time"),
-            Example("lock --wait 0s nightly-report -- make report", "exit immediately if another client holds the lock"),
+            Example(
+                "lock nightly-report -- make report", "run the job on only one machine at a time"),
+            Example(
+                "lock --wait 0s nightly-report -- make report",
+                "exit immediately if another client holds the lock"),
         ],
-        "status": [Example("status --server 10.0.0.1", "exit with code 0 if the cluster is healthy")],
+        "status": [
+            Example("status --server 10.0.0.1", "exit with code 0 if the cluster is healthy")
+        ],
         "members": [Example("members", "list the members as seen by the first node that replies")],
         "explain": [Example("explain greeting", "show the key's owners, preferred owner first")],
-        "repair": [Example("repair --watch", "repair and wait until all reachable replicas are in sync")],
+        "repair": [
+            Example("repair --watch", "repair and wait until all reachable replicas are in sync")
+        ],
         "await-sync": [
-            Example("await-sync --timeout 5m", "wait before stopping the next node in a rolling upgrade")
+            Example(
+                "await-sync --timeout 5m", "wait before stopping the next node in a rolling upgrade"
+            )
         ],
         "config show": [
-            Example("config show --port 9000", "show the settings that `serve --port 9000` would use"),
+            Example(
+                "config show --port 9000", "show the settings that `serve --port 9000` would use"),
             Example("config show --server 10.0.0.1", "show the settings of a running node"),
         ],
-        "keyring generate": [Example("keyring generate", "print a new key; store it in a file that only you can read")],
+        "keyring generate": [
+            Example(
+                "keyring generate", "print a new key; store it in a file that only you can read")
+        ],
         "keyring list": [Example("keyring list", "show the key IDs on each node")],
         "keyring add": [
-            Example("keyring add @next.key --gossip-key-file gossip.key", "rotation step 1: install the new key")
+            Example(
+                "keyring add @next.key --gossip-key-file gossip.key",
+                "rotation step 1: install the new key")
         ],
         "keyring use": [
-            Example("keyring use aeadffd4 --gossip-key-file gossip.key", "rotation step 2: make the new key primary")
+            Example(
+                "keyring use aeadffd4 --gossip-key-file gossip.key",
+                "rotation step 2: make the new key primary")
         ],
         "keyring remove": [
-            Example("keyring remove e59470e7 --gossip-key-file next.key", "rotation step 3: remove the old key")
+            Example(
+                "keyring remove e59470e7 --gossip-key-file next.key",
+                "rotation step 3: remove the old key")
         ],
         "chaos set": [
-            Example("chaos set --drop 10% --delay 20ms --for 30s", "simulate a slow, lossy network for 30 seconds")
+            Example(
+                "chaos set --drop 10% --delay 20ms --for 30s",
+                "simulate a slow, lossy network for 30 seconds")
         ],
         "chaos partition": [
-            Example("chaos partition --peer n3 --for 30s", "block traffic to and from n3 for 30 seconds")
+            Example(
+                "chaos partition --peer n3 --for 30s", "block traffic to and from n3 for 30 seconds"
+            )
         ],
         "chaos show": [Example("chaos show", "list the active faults")],
         "chaos heal": [Example("chaos heal", "remove all faults")],
         "bench": [
-            Example("bench --resp 127.0.0.1:7379 --pipeline 1,16", "benchmark a Redis-protocol server at pipeline depths 1 and 16"),
+            Example(
+                "bench --resp 127.0.0.1:7379 --pipeline 1,16",
+                "benchmark a Redis-protocol server at pipeline depths 1 and 16"),
             Example("bench --clients 16", "compare proxy and direct routing on a cluster"),
         ],
         "version": [Example("version", "print the version")],

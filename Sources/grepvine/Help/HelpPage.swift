@@ -31,7 +31,7 @@ enum HelpPage {
 
     /// Returns a command's help page, with examples and its common flags, or all flags for
     /// `--help-all`.
-    static func page(for command: Command, isWhole: Bool = false) -> String {
+    static func page(for command: Command, showsAllFlags: Bool = false) -> String {
         var text = "Usage: grepvine \(command.name) [FLAGS] \(command.arguments)".trimmed + "\n\n"
         text += wrapped(command.summary, indent: 0) + "\n"
         for paragraph in command.details {
@@ -40,7 +40,7 @@ enum HelpPage {
         text += "\nExamples:\n" + command.examples.map(entry).joined()
         let settings = command.settings
         let common =
-            isWhole
+            showsAllFlags
             ? []
             : command.commonFlags.compactMap { flag in
                 settings.first { $0.flag == flag }
@@ -63,14 +63,14 @@ enum HelpPage {
     }
 
     private static func entry(_ example: Example) -> String {
-        "  grepvine \(example.line)\n" + wrapped(example.meaning, indent: 10) + "\n"
+        "  grepvine \(example.line)\n" + wrapped(example.explanation, indent: 10) + "\n"
     }
 
     private static func entry(_ setting: Setting) -> String {
         var line = setting.short.map { "  -\($0), " } ?? "      "
         line += "--\(setting.flag)"
         if let placeholder = setting.kind.placeholder { line += " \(placeholder)" }
-        if let off = setting.shortOff { line += ", -\(off), --no-\(setting.flag)" }
+        if let off = setting.shortNegation { line += ", -\(off), --no-\(setting.flag)" }
         let notes = setting.notes
         let help = setting.help + (notes.isEmpty ? "" : " [\(notes.joined(separator: ", "))]")
         return line + "\n" + wrapped(help, indent: 10) + "\n"
@@ -99,8 +99,8 @@ extension Setting {
     /// The setting's default value and environment variable, as shown after its help text.
     var notes: [String] {
         var notes: [String] = []
-        if case .text(let text) = fallback, !text.isEmpty { notes.append("default: \(text)") }
-        if case .byPreset(let local, let lan, let wan) = fallback {
+        if case .text(let text) = defaultValue, !text.isEmpty { notes.append("default: \(text)") }
+        if case .byPreset(let local, let lan, let wan) = defaultValue {
             notes.append(
                 Set([local, lan, wan]).count == 1
                     ? "default: \(lan)" : "default: local \(local), lan \(lan), wan \(wan)")

@@ -39,7 +39,7 @@ enum ManualPage {
         text += paragraph(command.summary)
         for detail in command.details { text += ".PP\n" + paragraph(detail) }
         for example in command.examples {
-            text += ".TP\n.B grepvine \(escaped(example.line))\n" + paragraph(example.meaning)
+            text += ".TP\n.B grepvine \(escaped(example.line))\n" + paragraph(example.explanation)
         }
         let flags = command.settings.map { "--\($0.flag)" }
         guard !flags.isEmpty else { return text }

@@ -5,7 +5,7 @@ struct DocumentNaming: Sendable {
     let prefix: [UInt8]
     let strip: [UInt8]
 
-    init(prefix: Word, strip: Word) {
+    init(prefix: RawArgument, strip: RawArgument) {
         self.prefix = prefix.bytes
         self.strip = strip.bytes
     }
@@ -14,17 +14,17 @@ struct DocumentNaming: Sendable {
     func key(for path: [UInt8]) -> Key? {
         let rest = path.starts(with: strip) ? path.dropFirst(strip.count) : path[...]
         let name = prefix + rest
-        return rest.isEmpty || name.count > Key.longest ? nil : Key(name)
+        return rest.isEmpty || name.count > Key.maxLength ? nil : Key(name)
     }
 }
 
 extension ContentType {
-    private static let textEndings: Set = [
+    private static let textExtensions: Set = [
         "txt", "text", "md", "rst", "log", "csv", "tsv", "html", "htm", "xml", "yaml", "yml",
         "toml", "ini", "conf", "cfg", "c", "h", "cc", "cpp", "hpp", "swift", "rs", "go", "py", "js",
         "ts", "css", "sh", "java", "rb", "sql", "tex", "ndjson", "jsonl",
     ]
-    private static let byteEndings: Set = [
+    private static let binaryExtensions: Set = [
         "gz", "xz", "bz2", "zst", "zip", "tar", "png", "jpg", "jpeg", "gif", "webp", "ico", "pdf",
         "o", "a", "so", "bin", "wasm", "class", "woff", "woff2", "mp3", "mp4",
     ]
@@ -34,11 +34,12 @@ extension ContentType {
     init(path: [UInt8], content: [UInt8]) {
         let name = path.split(separator: UInt8(ascii: "/")).last ?? []
         let parts = name.split(separator: UInt8(ascii: "."))
-        let ending = parts.count > 1 ? String(decoding: parts[parts.count - 1], as: UTF8.self) : ""
-        switch ending.lowercased() {
+        let fileExtension =
+            parts.count > 1 ? String(decoding: parts[parts.count - 1], as: UTF8.self) : ""
+        switch fileExtension.lowercased() {
         case "json": self = .json
-        case let known where Self.textEndings.contains(known): self = .text
-        case let known where Self.byteEndings.contains(known): self = .bytes
+        case let known where Self.textExtensions.contains(known): self = .text
+        case let known where Self.binaryExtensions.contains(known): self = .bytes
         default: self = content.prefix(8 << 10).contains(0) ? .bytes : .text
         }
     }

@@ -9,7 +9,7 @@ struct DocumentFile: Hashable, Sendable {
 }
 
 /// A path that `load` skipped or failed to store, with the reason.
-struct LeftPath: Hashable, Sendable {
+struct RejectedPath: Hashable, Sendable {
     let path: [UInt8]
     let reason: String
 }
@@ -19,43 +19,43 @@ struct LeftPath: Hashable, Sendable {
 struct DocumentWalk: Sendable {
     private(set) var files: [DocumentFile] = []
     /// Explicitly given paths that do not exist or cannot be accessed.
-    private(set) var missing: [LeftPath] = []
+    private(set) var missing: [RejectedPath] = []
     /// Paths that should have been loaded but are unreadable, too large, or explicitly given
     /// special files.
-    private(set) var failed: [LeftPath] = []
+    private(set) var failed: [RejectedPath] = []
     /// Symbolic links and special files found in directories. Skipping them is not an error.
-    private(set) var skipped: [LeftPath] = []
-    private let largest: Int
+    private(set) var skipped: [RejectedPath] = []
+    private let maxFileSize: Int
 
     /// A path that has been discovered but not yet visited.
-    private struct Waiting {
+    private struct PendingPath {
         var path: [UInt8]
-        var isNamed: Bool
+        var isExplicit: Bool
     }
 
     /// Walks `paths`. Files larger than `maxFileSize` bytes are recorded in `failed`.
-    init(_ paths: [[UInt8]], largest: Int) {
-        self.largest = largest
+    init(_ paths: [[UInt8]], maxFileSize: Int) {
+        self.maxFileSize = maxFileSize
         for path in paths { visit(path) }
     }
 
     var totalBytes: Int { files.reduce(0) { $0 + $1.size } }
 
     private mutating func visit(_ start: [UInt8]) {
-        var waiting = [Waiting(path: start, isNamed: true)]
-        while let next = waiting.popLast() {
-            switch Self.facts(of: next) {
-            case .failure(let refusal):
-                let left = LeftPath(path: next.path, reason: refusal.reason)
-                if next.isNamed { missing.append(left) } else { failed.append(left) }
-            case .success(let facts):
-                switch facts.st_mode & S_IFMT {
+        var pending = [PendingPath(path: start, isExplicit: true)]
+        while let next = pending.popLast() {
+            switch Self.fileInfo(of: next) {
+            case .failure(let readError):
+                let rejected = RejectedPath(path: next.path, reason: readError.reason)
+                if next.isExplicit { missing.append(rejected) } else { failed.append(rejected) }
+            case .success(let fileInfo):
+                switch fileInfo.st_mode & S_IFMT {
                 case S_IFDIR:
                     // Pushed in reverse, so that the stack pops them in order.
-                    waiting += names(in: next.path).reversed().map {
-                        Waiting(path: Self.join(next.path, $0), isNamed: false)
+                    pending += names(in: next.path).reversed().map {
+                        PendingPath(path: Self.join(next.path, $0), isExplicit: false)
                     }
-                case S_IFREG: take(next.path, size: Int(facts.st_size))
+                case S_IFREG: addFile(next.path, size: Int(fileInfo.st_size))
                 case S_IFLNK: skip(next, "a symbolic link")
                 default: skip(next, "not a regular file")
                 }
@@ -63,25 +63,25 @@ struct DocumentWalk: Sendable {
         }
     }
 
-    private mutating func take(_ path: [UInt8], size: Int) {
-        if size > largest {
+    private mutating func addFile(_ path: [UInt8], size: Int) {
+        if size > maxFileSize {
             let reason =
-                "file is \(ByteText.approximate(size)), the limit is"
-                    + " \(ByteText.text(largest)) (max-value-size)"
-            failed.append(LeftPath(path: path, reason: reason))
+                "file is \(ByteSizeFormat.approximate(size)), the limit is"
+                + " \(ByteSizeFormat.text(maxFileSize)) (max-value-size)"
+            failed.append(RejectedPath(path: path, reason: reason))
         } else {
             files.append(DocumentFile(path: path, size: size))
         }
     }
 
-    private mutating func skip(_ entry: Waiting, _ reason: String) {
-        let left = LeftPath(path: entry.path, reason: reason)
-        if entry.isNamed { failed.append(left) } else { skipped.append(left) }
+    private mutating func skip(_ entry: PendingPath, _ reason: String) {
+        let rejected = RejectedPath(path: entry.path, reason: reason)
+        if entry.isExplicit { failed.append(rejected) } else { skipped.append(rejected) }
     }
 
     private mutating func names(in path: [UInt8]) -> [[UInt8]] {
         guard let directory = path.withPath({ opendir($0) }) else {
-            failed.append(LeftPath(path: path, reason: systemError))
+            failed.append(RejectedPath(path: path, reason: systemError))
             return []
         }
         defer { closedir(directory) }
@@ -93,12 +93,12 @@ struct DocumentWalk: Sendable {
         return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    private static func facts(of entry: Waiting) -> Result<stat, FileBytes.Refusal> {
-        var facts = stat()
+    private static func fileInfo(of entry: PendingPath) -> Result<stat, FileReader.ReadError> {
+        var fileInfo = stat()
         let code = entry.path.withPath {
-            entry.isNamed ? stat($0, &facts) : lstat($0, &facts)
+            entry.isExplicit ? stat($0, &fileInfo) : lstat($0, &fileInfo)
         }
-        return code == 0 ? .success(facts) : .failure(FileBytes.Refusal(reason: systemError))
+        return code == 0 ? .success(fileInfo) : .failure(FileReader.ReadError(reason: systemError))
     }
 
     private static func join(_ folder: [UInt8], _ name: [UInt8]) -> [UInt8] {

@@ -15,10 +15,11 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let walk = DocumentWalk(
-            invocation.arguments.map(\.bytes), largest: values.byteCount("max-value-size"))
-        return try await invocation.cluster.carrying(values.byteCount("max-value-size")).use {
-            await LoadRun(invocation, walk).run($0)
-        }
+            invocation.arguments.map(\.bytes), maxFileSize: values.byteCount("max-value-size"))
+        return try await invocation.cluster.allowingValueSize(values.byteCount("max-value-size"))
+            .use {
+                await LoadRun(invocation, walk).run($0)
+            }
     }
 }
 
@@ -27,52 +28,52 @@ struct LoadRun {
     /// The result of storing one file.
     enum Outcome: Hashable, Sendable {
         case stored(bytes: Int)
-        case refused(LeftPath)
+        case rejected(RejectedPath)
         /// The replicas were out of memory or overloaded, even after several seconds of retries.
-        case noRoom(LeftPath)
+        case overloaded(RejectedPath)
         /// No node is reachable, so the remaining files would fail too.
-        case ended(Stop)
+        case aborted(CommandError)
     }
 
     private let walk: DocumentWalk
     private let console: Console
     private let naming: DocumentNaming
-    private let mostDocuments: Int
+    private let maxDocuments: Int
     private let level: Consistency?
-    private let largest: Int
+    private let maxValueSize: Int
     private let isJSON: Bool
-    private let cluster: ClusterAccess
+    private let cluster: ClientFactory
 
     init(_ invocation: Invocation, _ walk: DocumentWalk) {
         let values = invocation.values
         self.walk = walk
         console = invocation.console
         naming = DocumentNaming(
-            prefix: values.word("prefix") ?? "", strip: values.word("strip") ?? "")
-        mostDocuments = values.integer("concurrency")
+            prefix: values.rawValue("prefix") ?? "", strip: values.rawValue("strip") ?? "")
+        maxDocuments = values.integer("concurrency")
         level = values.consistency("consistency")
-        largest = values.byteCount("max-value-size")
+        maxValueSize = values.byteCount("max-value-size")
         isJSON = values.toggle("json")
         cluster = invocation.cluster
     }
 
     func run(_ client: Client) async -> ExitCode {
-        let start = ProcessFacts.monotonicNanoseconds
+        let start = CurrentProcess.monotonicNanoseconds
         var progress = LoadProgress(
             "files", total: walk.files.count, totalBytes: walk.totalBytes,
             isTerminal: console.errors.isTerminal, start: start)
         var report = LoadReport(walk)
         await withTaskGroup(of: (DocumentFile, Outcome).self) { group in
-            var window = LoadWindow(walk.files, most: mostDocuments)
-            while report.end == nil {
+            var window = LoadWindow(walk.files, limit: maxDocuments)
+            while report.abortError == nil {
                 while let file = window.next() {
                     group.addTask { (file, await store(file, client)) }
                 }
                 guard let (file, outcome) = await group.next() else { break }
-                window.arrived(file)
+                window.complete(file)
                 report.add(outcome)
                 if case .stored(let bytes) = outcome { progress.add(bytes: bytes) }
-                console.show(&progress)
+                console.showProgress(&progress)
             }
             group.cancelAll()
             for await (_, outcome) in group {
@@ -82,42 +83,48 @@ struct LoadRun {
                 }
             }
         }
-        console.errors.write(progress.erasure)
-        for line in report.lines { console.say(line) }
-        let seconds = Double(ProcessFacts.monotonicNanoseconds - start) / 1e9
+        console.errors.write(progress.clearLineSequence)
+        for line in report.lines { console.printMessage(line) }
+        let seconds = Double(CurrentProcess.monotonicNanoseconds - start) / 1e9
         console.output.write(
             isJSON ? report.json(seconds: seconds) : report.summary(seconds: seconds))
-        return report.code
+        return report.exitCode
     }
 
     private func store(_ file: DocumentFile, _ client: Client) async -> Outcome {
-        func rejection(_ reason: String) -> LeftPath { LeftPath(path: file.path, reason: reason) }
-        guard let key = naming.key(for: file.path) else {
-            return .refused(rejection("key would be empty or longer than the limit of \(Key.longest) bytes"))
+        func rejection(_ reason: String) -> RejectedPath {
+            RejectedPath(path: file.path, reason: reason)
         }
-        switch FileBytes.read(file.path, limit: largest) {
-        case .failure(let refusal): return .refused(rejection(refusal.reason))
+        guard let key = naming.key(for: file.path) else {
+            return .rejected(
+                rejection("key would be empty or longer than the limit of \(Key.maxLength) bytes"))
+        }
+        switch FileReader.read(file.path, limit: maxValueSize) {
+        case .failure(let readError): return .rejected(rejection(readError.reason))
         case .success(let bytes):
             do throws(Failure) {
-                try await client.setPatiently(
+                try await client.setWithRetries(
                     key, bytes, ContentType(path: file.path, content: bytes), at: level)
                 return .stored(bytes: bytes.count)
             } catch {
-                let stop = Stop(error)
-                if stop.code == .unreachable { return .ended(cluster.explained(error)) }
+                let commandError = CommandError(error)
+                if commandError.code == .unreachable {
+                    return .aborted(cluster.commandError(error))
+                }
                 return error.code == .overloaded
-                    ? .noRoom(rejection(stop.message)) : .refused(rejection(stop.message))
+                    ? .overloaded(rejection(commandError.message))
+                    : .rejected(rejection(commandError.message))
             }
         }
     }
 }
 
 extension Client {
-    private static let attempts = 6
+    private static let maxAttempts = 6
 
     /// Sets a value, retrying transient errors with exponential backoff. Retrying is safe because
     /// it writes the same bytes.
-    func setPatiently(
+    func setWithRetries(
         _ key: Key, _ bytes: [UInt8], _ type: ContentType, expiration: Expiration = .never,
         at level: Consistency?
     ) async throws(Failure) {
@@ -127,7 +134,7 @@ extension Client {
                     key, bytes, contentType: type, expiration: expiration, consistency: level)
                 return
             } catch {
-                guard error.isRetryable, attempt < Self.attempts, !Task.isCancelled else {
+                guard error.isRetryable, attempt < Self.maxAttempts, !Task.isCancelled else {
                     throw error
                 }
             }
@@ -138,8 +145,8 @@ extension Client {
 
 extension Console {
     /// Writes a progress line to standard error if one is due.
-    func show(_ progress: inout LoadProgress) {
-        guard let line = progress.display(at: ProcessFacts.monotonicNanoseconds) else { return }
+    func showProgress(_ progress: inout LoadProgress) {
+        guard let line = progress.lineIfDue(at: CurrentProcess.monotonicNanoseconds) else { return }
         errors.write(line)
         _ = errors.flush()
     }

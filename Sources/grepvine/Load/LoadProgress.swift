@@ -4,22 +4,22 @@ import GrepvineDistCore
 /// monotonic nanoseconds.
 struct LoadProgress: Sendable {
     /// The plural noun for the counted items: "files" or "keys".
-    private let things: String
+    private let unitName: String
     /// The total number of items; nil if unknown.
     private let total: Int?
     private let totalBytes: Int
     /// On a terminal one line is redrawn ten times a second; otherwise a new line is printed every
     /// five seconds.
     let isTerminal: Bool
-    private(set) var files = 0
+    private(set) var itemCount = 0
     private(set) var bytes = 0
     private let start: Int64
     private var lastShown: Int64
 
     init(
-        _ things: String, total: Int? = nil, totalBytes: Int = 0, isTerminal: Bool, start: Int64
+        _ unitName: String, total: Int? = nil, totalBytes: Int = 0, isTerminal: Bool, start: Int64
     ) {
-        self.things = things
+        self.unitName = unitName
         self.total = total
         self.totalBytes = totalBytes
         self.isTerminal = isTerminal
@@ -28,12 +28,12 @@ struct LoadProgress: Sendable {
     }
 
     mutating func add(bytes: Int) {
-        files += 1
+        itemCount += 1
         self.bytes += bytes
     }
 
     /// Returns the text to write to standard error, or nil if no update is due yet.
-    mutating func display(at now: Int64) -> String? {
+    mutating func lineIfDue(at now: Int64) -> String? {
         let interval: Int64 = isTerminal ? 100_000_000 : 5_000_000_000
         guard now - lastShown >= interval else { return nil }
         lastShown = now
@@ -41,26 +41,28 @@ struct LoadProgress: Sendable {
     }
 
     /// The escape sequence that clears the progress line; empty if not on a terminal.
-    var erasure: String { isTerminal ? "\r\u{1b}[K" : "" }
+    var clearLineSequence: String { isTerminal ? "\r\u{1b}[K" : "" }
 
     private func text(at now: Int64) -> String {
         let seconds = Double(max(1, now - start)) / 1e9
         func part(_ done: String, _ all: String) -> String {
             total == nil ? done : "\(done) of \(all)"
         }
-        var text = part(BenchReport.grouped(files), BenchReport.grouped(total ?? 0)) + " \(things)"
-        text += ", " + part(ByteText.approximate(bytes), ByteText.approximate(totalBytes))
-        text += ", \(BenchReport.grouped(Int(Double(files) / seconds))) \(things)/s"
-        text += ", \(ByteText.approximate(Int(Double(bytes) / seconds)))/s"
-        if let total, files > 0, files < total {
-            let rest = seconds * (Double(total) / Double(files) - 1)
+        var text =
+            part(BenchReport.grouped(itemCount), BenchReport.grouped(total ?? 0)) + " \(unitName)"
+        text +=
+            ", " + part(ByteSizeFormat.approximate(bytes), ByteSizeFormat.approximate(totalBytes))
+        text += ", \(BenchReport.grouped(Int(Double(itemCount) / seconds))) \(unitName)/s"
+        text += ", \(ByteSizeFormat.approximate(Int(Double(bytes) / seconds)))/s"
+        if let total, itemCount > 0, itemCount < total {
+            let rest = seconds * (Double(total) / Double(itemCount) - 1)
             text += ", \(Int(rest.rounded(.up))) s left"
         }
         return text
     }
 }
 
-extension ByteText {
+extension ByteSizeFormat {
     /// Formats a byte count with one decimal and a binary unit: `12.4 MiB`.
     static func approximate(_ bytes: Int) -> String {
         for (unit, scale) in [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)]

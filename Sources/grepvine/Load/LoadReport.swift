@@ -5,19 +5,19 @@ struct LoadReport: Sendable {
     private(set) var documents = 0
     private(set) var bytes = 0
     /// The error that ended the load early, if any.
-    private(set) var end: Stop?
+    private(set) var abortError: CommandError?
     private let total: Int
-    private let missing: [LeftPath]
-    private let skipped: [LeftPath]
-    private var failed: [LeftPath]
+    private let missing: [RejectedPath]
+    private let skipped: [RejectedPath]
+    private var failed: [RejectedPath]
     /// The number of writes rejected as overloaded since the last successful one.
-    private var crowdedOut = 0
+    private var consecutiveOverloads = 0
 
     /// After this many consecutive overloaded writes the cluster is considered full and the load
     /// stops.
-    private static let mostCrowdedOut = 8
+    private static let maxConsecutiveOverloads = 8
     /// The number of paths that are listed individually; the rest are only counted.
-    private static let named = 20
+    private static let maxListedPaths = 20
 
     init(_ walk: DocumentWalk) {
         missing = walk.missing
@@ -31,20 +31,21 @@ struct LoadReport: Sendable {
         case .stored(let bytes):
             documents += 1
             self.bytes += bytes
-            crowdedOut = 0
-        case .refused(let path): failed.append(path)
-        case .noRoom(let path):
+            consecutiveOverloads = 0
+        case .rejected(let path): failed.append(path)
+        case .overloaded(let path):
             failed.append(path)
-            crowdedOut += 1
-            if crowdedOut == Self.mostCrowdedOut {
-                end = Stop("the cluster is not accepting more documents: \(path.reason)", .partial)
+            consecutiveOverloads += 1
+            if consecutiveOverloads == Self.maxConsecutiveOverloads {
+                abortError = CommandError(
+                    "the cluster is not accepting more documents: \(path.reason)", .partial)
             }
-        case .ended(let stop): end = stop
+        case .aborted(let error): abortError = error
         }
     }
 
-    var code: ExitCode {
-        if let end { return end.code }
+    var exitCode: ExitCode {
+        if let abortError { return abortError.code }
         if !missing.isEmpty { return .failure }
         return failed.isEmpty ? .success : .partial
     }
@@ -55,28 +56,28 @@ struct LoadReport: Sendable {
     var lines: [String] {
         var lines = Self.lines("failed", missing + failed.sorted(by: Self.isBefore))
         lines += Self.lines("skipped", skipped)
-        if let end {
+        if let abortError {
             lines.append(
-                "grepvine: \(end.message); \(BenchReport.grouped(failures)) of"
+                "grepvine: \(abortError.message); \(BenchReport.grouped(failures)) of"
                     + " \(BenchReport.grouped(total)) documents were not stored")
         }
         return lines
     }
 
-    private static func isBefore(_ left: LeftPath, _ right: LeftPath) -> Bool {
+    private static func isBefore(_ left: RejectedPath, _ right: RejectedPath) -> Bool {
         left.path.lexicographicallyPrecedes(right.path)
     }
 
     /// Lists the first paths individually and groups the rest by reason, most frequent first.
-    private static func lines(_ word: String, _ paths: [LeftPath]) -> [String] {
-        let rest = Dictionary(grouping: paths.dropFirst(named), by: \.reason)
+    private static func lines(_ label: String, _ paths: [RejectedPath]) -> [String] {
+        let rest = Dictionary(grouping: paths.dropFirst(maxListedPaths), by: \.reason)
             .map { (count: $0.value.count, reason: $0.key) }
             .sorted { ($1.count, $0.reason) < ($0.count, $1.reason) }
-        return paths.prefix(named).map {
-            "\(word) \(String(decoding: $0.path, as: UTF8.self)): \($0.reason)"
+        return paths.prefix(maxListedPaths).map {
+            "\(label) \(String(decoding: $0.path, as: UTF8.self)): \($0.reason)"
         }
-            + rest.prefix(named).map {
-                "\(word) \(BenchReport.grouped($0.count)) more: \($0.reason)"
+            + rest.prefix(maxListedPaths).map {
+                "\(label) \(BenchReport.grouped($0.count)) more: \($0.reason)"
             }
     }
 
@@ -93,7 +94,7 @@ struct LoadReport: Sendable {
     func summary(seconds: Double) -> String {
         let rate = Int(Double(documents) / max(seconds, 1e-3))
         return "loaded \(BenchReport.grouped(documents)) documents"
-            + " (\(ByteText.approximate(bytes))) in \((seconds * 100).rounded() / 100) s,"
+            + " (\(ByteSizeFormat.approximate(bytes))) in \((seconds * 100).rounded() / 100) s,"
             + " \(BenchReport.grouped(rate)) documents/s; skipped \(skipped.count), failed"
             + " \(failures)\n"
     }

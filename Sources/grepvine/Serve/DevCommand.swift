@@ -13,14 +13,14 @@ extension Command {
         ]
     ) { invocation in
         let servers = try DevCluster.servers(invocation.values)
-        let end = DevCluster.End()
-        StopSignals.watch {
-            end.come()
+        let shutdown = DevCluster.ShutdownFlag()
+        ShutdownSignals.install {
+            shutdown.set()
             for server in servers { server.stop() }
         }
         let threads = servers.map { $0.start() }
-        if await DevCluster.isFormed(servers, before: end) {
-            invocation.console.output.write(DevCluster.welcome(servers))
+        if await DevCluster.waitUntilReady(servers, before: shutdown) {
+            invocation.console.output.write(DevCluster.banner(servers))
             _ = invocation.console.output.flush()
         }
         for thread in threads { thread.join() }
@@ -33,27 +33,27 @@ enum DevCluster {
     /// A thread-safe flag that is set when a shutdown signal arrives.
     ///
     /// `@unchecked Sendable`: the flag is only accessed under `lock`.
-    final class End: @unchecked Sendable {
+    final class ShutdownFlag: @unchecked Sendable {
         private let lock = Lock()
-        private var hasCome = false
+        private var value = false
 
-        var isHere: Bool { lock.withLock { hasCome } }
+        var isSet: Bool { lock.withLock { value } }
 
-        func come() { lock.withLock { hasCome = true } }
+        func set() { lock.withLock { value = true } }
     }
 
     /// Waits until all nodes are healthy. Returns false after 30 seconds or if shutdown is
     /// requested.
-    static func isFormed(_ servers: [Server], before end: End) async -> Bool {
+    static func waitUntilReady(_ servers: [Server], before shutdown: ShutdownFlag) async -> Bool {
         let seeds = servers.map(\.address)
         let clock = ContinuousClock()
         let deadline = clock.now + .seconds(30)
         let isFormed = try? await withClient(ClientConfiguration(seeds: seeds)) { client in
-            while clock.now < deadline, !end.isHere {
+            while clock.now < deadline, !shutdown.isSet {
                 var ready = 0
                 for seed in seeds {
-                    let condition = try? await client.condition(of: seed, timeout: .seconds(1))
-                    if let condition, condition.complaint == nil { ready += 1 }
+                    let health = try? await client.health(of: seed, timeout: .seconds(1))
+                    if let health, health.problem == nil { ready += 1 }
                 }
                 if ready == seeds.count { return true }
                 try await Task.sleep(for: .milliseconds(50))
@@ -63,18 +63,19 @@ enum DevCluster {
         return isFormed ?? false
     }
 
-    static func servers(_ values: Values) throws -> [Server] {
+    static func servers(_ values: ResolvedSettings) throws -> [Server] {
         let count = values.integer("nodes")
         let first = ServerConfiguration(common: values)
         let highest = max(first.port, first.respPort ?? 0, first.httpPort ?? 0)
         guard Int(highest) + count - 1 <= Int(UInt16.max) else {
-            throw Stop("\(count) nodes need \(count) consecutive ports from \(highest), which"
-                + " exceeds port 65535")
+            throw CommandError(
+                "\(count) nodes need \(count) consecutive ports from \(highest), which"
+                    + " exceeds port 65535")
         }
         let ports = [first.port, first.respPort, first.httpPort].compactMap(\.self)
             .filter { $0 > 0 }.map(Int.init).sorted()
         for (port, next) in zip(ports, ports.dropFirst()) where next - port < count {
-            throw Stop(
+            throw CommandError(
                 "\(count) nodes need \(count) consecutive ports from \(port), which"
                     + " overlaps port \(next); set --port, --resp-port and --http-port further"
                     + " apart")
@@ -88,7 +89,7 @@ enum DevCluster {
                 configuration,
                 log: LogWriter(
                     values, name: configuration.node.name,
-                    minimum: values["log-level"]?.origin == .fallback ? .warning : nil))
+                    minLevel: values["log-level"]?.origin == .defaultValue ? .warning : nil))
         }
     }
 
@@ -103,8 +104,8 @@ enum DevCluster {
         configuration.httpPort = first.httpPort.map { $0 + UInt16(index) }
         configuration.node.name = "n\(index + 1)"
         configuration.node.seeds = seeds.count == 1 ? [] : seeds
-        configuration.node.expected = seeds.count == 1 ? nil : seeds.count
-        configuration.node.note(
+        configuration.node.expectedNodes = seeds.count == 1 ? nil : seeds.count
+        configuration.node.overrideReportedSettings(
             [
                 "port": "\(configuration.port)", "resp.port": "\(configuration.respPort ?? 0)",
                 "http.port": "\(configuration.httpPort ?? 0)", "name": configuration.node.name,
@@ -113,7 +114,7 @@ enum DevCluster {
     }
 
     /// Returns the startup message: each node's bound ports and some commands to try.
-    static func welcome(_ servers: [Server]) -> String {
+    static func banner(_ servers: [Server]) -> String {
         let first = servers[0]
         let lines = servers.map { server in
             "  \(server.configuration.node.name)  \(server.address)"

@@ -19,23 +19,23 @@ extension Command {
     ) { invocation in
         var configuration = try ServerConfiguration(invocation.values)
         try configuration.useGossipKeys(invocation.values, invocation.console)
-        let servers = try CoreNodes.servers(
+        let servers = try PerCoreNodes.servers(
             configuration, count: invocation.values.integer("cores"), invocation.values)
-        StopSignals.watch { for server in servers { server.stop() } }
+        ShutdownSignals.install { for server in servers { server.stop() } }
         if configuration.dataDirectory != nil { grepvine_install_sigbus_handler() }
-        try CoreNodes.run(servers)
+        try PerCoreNodes.run(servers)
         return .success
     }
 }
 
 extension ServerConfiguration {
     /// Builds and validates the configuration of `serve` from its settings.
-    init(_ values: Values) throws(Stop) {
+    init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
-        isNamedByHost = values["name"]?.origin == .fallback
+        isNamedByHost = values["name"]?.origin == .defaultValue
         // A standalone node in proxy mode never sends its address to others, so loopback will do.
-        let isTold = values["advertise"].map { $0.origin != .fallback } ?? false
-        if Self.everywhere.contains(listenHost), !isTold, node.seeds.isEmpty,
+        let hasExplicitAdvertise = values["advertise"].map { $0.origin != .defaultValue } ?? false
+        if Self.wildcardAddresses.contains(listenHost), !hasExplicitAdvertise, node.seeds.isEmpty,
             node.respMode == .proxy
         {
             advertisedHost = listenHost == "::" ? "::1" : "127.0.0.1"
@@ -45,50 +45,51 @@ extension ServerConfiguration {
 
     /// Applies the settings shared by `serve` and `dev`, each through its binding in the setting
     /// table.
-    init(common values: Values) {
+    init(common values: ResolvedSettings) {
         self.init()
         node.scriptEngine = .lua
         node.use(gossipPreset: values.text("gossip-preset"))
         for setting in values.settings {
             guard let text = values.optionalText(setting.flag) else { continue }
-            setting.destination?.set(&self, text)
+            setting.binding?.set(&self, text)
         }
-        node.limits.searches = node.limits.grepStreams
-        node.gossip.deadProbeMinimum = min(
-            node.gossip.deadProbeMinimum, node.gossip.deadProbeMaximum)
+        node.limits.maxConcurrentSearches = node.limits.maxConcurrentGreps
+        node.gossip.minDeadProbeDelay = min(
+            node.gossip.minDeadProbeDelay, node.gossip.maxDeadProbeDelay)
         node.settings = values.listed
     }
 
-    private static let everywhere = ["0.0.0.0", "::"]
+    private static let wildcardAddresses = ["0.0.0.0", "::"]
 
     /// Validates the constraints that involve more than one setting.
-    private func check() throws(Stop) {
+    private func check() throws(CommandError) {
         let ports = [("--port", port), ("--resp-port", respPort), ("--http-port", httpPort)]
             .compactMap { flag, port in port.map { (flag, $0) } }.filter { $0.1 != 0 }
-        for (place, later) in ports.enumerated().dropFirst() {
-            guard let earlier = ports[..<place].first(where: { $0.1 == later.1 }) else { continue }
-            throw Stop("\(earlier.0) and \(later.0) are both \(later.1); the ports must differ")
+        for (index, later) in ports.enumerated().dropFirst() {
+            guard let earlier = ports[..<index].first(where: { $0.1 == later.1 }) else { continue }
+            throw CommandError(
+                "\(earlier.0) and \(later.0) are both \(later.1); the ports must differ")
         }
-        if node.expected != nil, node.seeds.isEmpty {
-            throw Stop("--expect requires --seeds")
+        if node.expectedNodes != nil, node.seeds.isEmpty {
+            throw CommandError("--expect requires --seeds")
         }
-        if Self.everywhere.contains(listenHost),
+        if Self.wildcardAddresses.contains(listenHost),
             advertisedHost == nil || advertisedHost == listenHost
         {
-            throw Stop(
+            throw CommandError(
                 "--listen \(listenHost) is a wildcard address; use --advertise HOST to"
                     + " set the address at which others reach this node")
         }
-        if let advertisedHost, Self.everywhere.contains(advertisedHost) {
-            throw Stop(
+        if let advertisedHost, Self.wildcardAddresses.contains(advertisedHost) {
+            throw CommandError(
                 "--advertise \(advertisedHost) is a wildcard address; use a specific"
                     + " address of this machine")
         }
         if node.gossip.probeTimeout * 2 > node.gossip.probeInterval {
-            throw Stop(
-                "--gossip-probe-timeout (\(DurationText.text(node.gossip.probeTimeout)))"
+            throw CommandError(
+                "--gossip-probe-timeout (\(DurationFormat.text(node.gossip.probeTimeout)))"
                     + " must be at most half of --gossip-probe-interval"
-                    + " (\(DurationText.text(node.gossip.probeInterval))), to leave time for"
+                    + " (\(DurationFormat.text(node.gossip.probeInterval))), to leave time for"
                     + " indirect probes")
         }
     }
@@ -96,9 +97,9 @@ extension ServerConfiguration {
 
 extension LogWriter {
     /// Creates a log writer from the log settings. A non-nil `minLevel` overrides `--log-level`.
-    init(_ values: Values, name: String, minimum: LogEvent.Level? = nil) {
+    init(_ values: ResolvedSettings, name: String, minLevel: LogEvent.Level? = nil) {
         self.init(
             node: name, format: Format(rawValue: values.text("log-format")),
-            minimum: minimum ?? LogEvent.Level(name: values.text("log-level")) ?? .info)
+            minimum: minLevel ?? LogEvent.Level(name: values.text("log-level")) ?? .info)
     }
 }

@@ -8,47 +8,47 @@ struct ConfigurationFile {
     /// The settings as dotted keys and text values, sorted by key.
     let entries: [(key: String, text: String)]
 
-    init(path: String, bytes: [UInt8]) throws(Stop) {
+    init(path: String, bytes: [UInt8]) throws(CommandError) {
         self.path = path
         let root: JSONValue
         do throws(JSONError) {
             root = try JSONValue(decoding: bytes, options: [.comments, .trailingCommas])
         } catch {
             let line = bytes.prefix(error.offset).count { $0 == UInt8(ascii: "\n") } + 1
-            throw Stop("\(path): line \(line): invalid JSON: \(error.reason)")
+            throw CommandError("\(path): line \(line): invalid JSON: \(error.reason)")
         }
-        guard case .object = root else { throw Stop("\(path): must be a JSON object") }
+        guard case .object = root else { throw CommandError("\(path): must be a JSON object") }
         var entries: [(key: String, text: String)] = []
-        do throws(Stop) {
+        do throws(CommandError) {
             try Self.flatten(root, at: "", into: &entries)
         } catch {
-            throw Stop("\(path): \(error.message)")
+            throw CommandError("\(path): \(error.message)")
         }
         self.entries = entries.sorted { $0.key < $1.key }
         for (entry, next) in zip(self.entries, self.entries.dropFirst()) where entry.key == next.key
         {
-            throw Stop("\(path): \(entry.key) is set twice")
+            throw CommandError("\(path): \(entry.key) is set twice")
         }
     }
 
     /// Applies the file's settings to `values`. Settings of other commands are ignored, so that
     /// nodes and client commands can share one file.
-    func apply(to values: inout Values) throws(Stop) {
+    func apply(to values: inout ResolvedSettings) throws(CommandError) {
         let known = Setting.all.compactMap(\.key)
         for (key, text) in entries {
             guard known.contains(key) else {
-                throw Stop(
+                throw CommandError(
                     "\(path): unknown setting `\(key)`"
-                        + Suggestion.hint(for: key, among: known, shown: { "`\($0)`" }))
+                        + Suggestion.hint(for: key, among: known, format: { "`\($0)`" }))
             }
             guard let setting = values.settings.first(where: { $0.key == key }) else { continue }
-            try values.set(setting, to: Word(text), from: .file(path))
+            try values.set(setting, to: RawArgument(text), from: .file(path))
         }
     }
 
     private static func flatten(
         _ value: JSONValue, at key: String, into entries: inout [(key: String, text: String)]
-    ) throws(Stop) {
+    ) throws(CommandError) {
         switch value {
         case .object(let members):
             for member in members {
@@ -59,13 +59,14 @@ struct ConfigurationFile {
             var texts: [String] = []
             for element in elements {
                 guard let text = element.scalar else {
-                    throw Stop("\(key): an array may contain only strings, numbers and booleans")
+                    throw CommandError(
+                        "\(key): an array may contain only strings, numbers and booleans")
                 }
                 texts.append(text)
             }
             entries.append((key, texts.joined(separator: ",")))
         default:
-            guard let text = value.scalar else { throw Stop("\(key): null is not allowed") }
+            guard let text = value.scalar else { throw CommandError("\(key): null is not allowed") }
             entries.append((key, text))
         }
     }

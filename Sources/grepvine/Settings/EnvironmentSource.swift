@@ -1,19 +1,19 @@
 /// Reads settings from environment variables that begin with `GREPVINE_`.
 enum EnvironmentSource {
     /// Variables that are used by scripts, tests and container images and are not settings.
-    private static let others: Set = [
+    private static let ignoredVariables: Set = [
         "GREPVINE_BINARY", "GREPVINE_FUZZ", "GREPVINE_GREP_TREE", "GREPVINE_VERSION",
     ]
 
     static func apply(
-        _ variables: [String: Word], to values: inout Values
-    ) throws(Stop) {
+        _ variables: [String: RawArgument], to values: inout ResolvedSettings
+    ) throws(CommandError) {
         let known = Setting.all.compactMap(\.environmentName) + ["GREPVINE_CONFIG"]
         for (name, value) in variables.sorted(by: { $0.key < $1.key })
-        where name.hasPrefix("GREPVINE_") && !others.contains(name) {
-            if isOfKubernetes(name, value) { continue }
+        where name.hasPrefix("GREPVINE_") && !ignoredVariables.contains(name) {
+            if isKubernetesServiceVariable(name, value) { continue }
             guard known.contains(name) else {
-                throw Stop(
+                throw CommandError(
                     "unknown environment variable \(name)"
                         + Suggestion.hint(for: name, among: known))
             }
@@ -29,17 +29,17 @@ enum EnvironmentSource {
     /// Returns whether a variable is one that Kubernetes injects for service discovery. For a
     /// service whose name begins with `grepvine` these look like settings: `GREPVINE_SERVICE_HOST`,
     /// `GREPVINE_PORT=tcp://10.96.12.7:7946`, `GREPVINE_RESP_PORT_7379_TCP_ADDR`.
-    static func isOfKubernetes(_ name: String, _ value: Word) -> Bool {
+    static func isKubernetesServiceVariable(_ name: String, _ value: RawArgument) -> Bool {
         if ["tcp://", "udp://", "sctp://"].contains(where: value.hasPrefix) { return true }
-        let words = name.split(separator: "_", omittingEmptySubsequences: false)
-        if zip(words, words.dropFirst()).contains(where: {
+        let components = name.split(separator: "_", omittingEmptySubsequences: false)
+        if zip(components, components.dropFirst()).contains(where: {
             $0 == "SERVICE" && ["HOST", "PORT"].contains($1)
         }) {
             return true
         }
-        return words.indices.dropLast(2).contains { index in
-            words[index] == "PORT" && UInt16(words[index + 1]) != nil
-                && ["TCP", "UDP", "SCTP"].contains(words[index + 2])
+        return components.indices.dropLast(2).contains { index in
+            components[index] == "PORT" && UInt16(components[index + 1]) != nil
+                && ["TCP", "UDP", "SCTP"].contains(components[index + 2])
         }
     }
 }

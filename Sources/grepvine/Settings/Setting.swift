@@ -4,7 +4,7 @@ import GrepvineServer
 /// default, help text and `config show` entry all derive from it.
 struct Setting: Sendable {
     /// The value that a setting takes when no source sets it.
-    enum Fallback: Hashable, Sendable {
+    enum DefaultValue: Hashable, Sendable {
         /// No default; the help text describes the behaviour when the setting is unset.
         case none
         case text(String)
@@ -25,15 +25,15 @@ struct Setting: Sendable {
     }
 
     /// The effect of giving a flag more than once.
-    enum Repetition: Hashable, Sendable {
-        case addsUp
+    enum RepeatPolicy: Hashable, Sendable {
+        case accumulate
         /// The last value wins silently, as in ripgrep, so that users can override the flags of an
         /// alias.
-        case lastCounts
+        case lastWins
         /// The last value wins, with a warning. Used for node settings, which operators override in
         /// wrapper scripts.
-        case lastCountsAloud
-        case refused
+        case lastWinsWithWarning
+        case reject
     }
 
     /// The heading under which help lists a setting.
@@ -57,86 +57,88 @@ struct Setting: Sendable {
     let key: String?
     let short: Character?
     /// The short form of `--no-FLAG`.
-    let shortOff: Character?
+    let shortNegation: Character?
     let kind: SettingKind
-    let fallback: Fallback
+    let defaultValue: DefaultValue
     let section: Section
     /// The names of the commands that accept this setting.
     let commands: [String]
     let help: String
     /// The property of the server configuration that receives the value; nil if a command reads it
     /// by name.
-    let destination: Destination?
+    let binding: SettingBinding?
     /// Whether the value is redacted in error messages and `config show`.
     let isSecret: Bool
-    private let isRipgreps: Bool
+    private let isRipgrepFlag: Bool
 
     /// Declares a setting that can come from a flag, the environment, the configuration file or a
     /// default. The names derive from the key: `resp.port` is `--resp-port` and
     /// `GREPVINE_RESP_PORT`.
     init(
-        key: String, _ kind: SettingKind, default fallback: Fallback, _ section: Section,
+        key: String, _ kind: SettingKind, default defaultValue: DefaultValue, _ section: Section,
         for commands: [String], short: Character? = nil, isSecret: Bool = false, _ help: String
     ) {
-        self.init(key, kind, nil, fallback, section, commands, short, isSecret: isSecret, help)
+        self.init(key, kind, nil, defaultValue, section, commands, short, isSecret: isSecret, help)
     }
 
     /// Declares a node setting that is bound to the configuration property at `path`. Unless a
     /// default is given, the property's initial value is used.
-    init<Value: Settable>(
-        key: String, _ kind: SettingKind, to path: Destination.Path<Value>,
-        default fallback: Fallback? = nil, _ section: Section, for commands: [String],
+    init<Value: SettingConvertible>(
+        key: String, _ kind: SettingKind, to path: SettingBinding.Path<Value>,
+        default defaultValue: DefaultValue? = nil, _ section: Section, for commands: [String],
         _ help: String
     ) {
-        let destination = Destination(path, kind)
-        let own = destination.text(ServerConfiguration()).map(Fallback.text) ?? .none
+        let binding = SettingBinding(path, kind)
+        let initialValue = binding.text(ServerConfiguration()).map(DefaultValue.text) ?? .none
         self.init(
-            key, kind, destination, fallback ?? own, section, commands, nil, isSecret: false, help)
+            key, kind, binding, defaultValue ?? initialValue, section, commands, nil,
+            isSecret: false, help)
     }
 
     private init(
-        _ key: String, _ kind: SettingKind, _ destination: Destination?, _ fallback: Fallback,
+        _ key: String, _ kind: SettingKind, _ binding: SettingBinding?,
+        _ defaultValue: DefaultValue,
         _ section: Section, _ commands: [String], _ short: Character?, isSecret: Bool,
         _ help: String
     ) {
         self.key = key
         flag = Self.flag(of: key)
         self.short = short
-        shortOff = nil
+        shortNegation = nil
         self.kind = kind
-        self.destination = destination
-        self.fallback = fallback
+        self.binding = binding
+        self.defaultValue = defaultValue
         self.section = section
         self.commands = commands
         self.help = help
         self.isSecret = isSecret
-        isRipgreps = false
+        isRipgrepFlag = false
     }
 
     /// Declares a command-line-only flag, without an environment variable or configuration key.
     init(
-        flag: String, short: Character? = nil, shortOff: Character? = nil, _ kind: SettingKind,
-        default fallback: Fallback = .none, _ section: Section, for commands: [String],
-        isRipgreps: Bool = false, _ help: String
+        flag: String, short: Character? = nil, shortNegation: Character? = nil, _ kind: SettingKind,
+        default defaultValue: DefaultValue = .none, _ section: Section, for commands: [String],
+        isRipgrepFlag: Bool = false, _ help: String
     ) {
         self.flag = flag
         key = nil
         self.short = short
-        self.shortOff = shortOff
+        self.shortNegation = shortNegation
         self.kind = kind
-        self.fallback = fallback
+        self.defaultValue = defaultValue
         self.section = section
         self.commands = commands
         self.help = help
-        destination = nil
+        binding = nil
         isSecret = false
-        self.isRipgreps = isRipgreps
+        self.isRipgrepFlag = isRipgrepFlag
     }
 
-    var repetition: Repetition {
-        if kind.isList { return .addsUp }
-        if kind == .toggle || isRipgreps { return .lastCounts }
-        return commands.contains("serve") ? .lastCountsAloud : .refused
+    var repeatPolicy: RepeatPolicy {
+        if kind.isList { return .accumulate }
+        if kind == .toggle || isRipgrepFlag { return .lastWins }
+        return commands.contains("serve") ? .lastWinsWithWarning : .reject
     }
 
     /// The environment variable, such as `GREPVINE_RESP_PORT`; nil for a command-line-only flag.

@@ -19,7 +19,7 @@ indirect enum SettingKind: Hashable, Sendable {
     case duration(ClosedRange<Duration>)
     case choice([String])
     /// A probability, written as a percentage such as `0.5%`.
-    case chance
+    case percentage
     /// A host name or IP address, without a port.
     case host
     /// `host:port`. The port may be omitted if a default is given here.
@@ -48,15 +48,15 @@ indirect enum SettingKind: Hashable, Sendable {
     /// The placeholder for the value in help; nil for a toggle.
     var placeholder: String? {
         switch self {
-        case .text(let word), .raw(let word): word
+        case .text(let name), .raw(let name): name
         case .name: "NAME"
         case .toggle: nil
         case .integer(0...65_535), .integer(1...65_535): "PORT"
         case .integer: "NUMBER"
         case .bytes: "BYTES"
         case .duration: "DURATION"
-        case .choice(let words): words.joined(separator: "|")
-        case .chance: "PERCENT"
+        case .choice(let choices): choices.joined(separator: "|")
+        case .percentage: "PERCENT"
         case .host: "HOST"
         case .address(let port): port == nil ? "HOST:PORT" : "HOST[:PORT]"
         case .secretKey: "KEY"
@@ -67,7 +67,7 @@ indirect enum SettingKind: Hashable, Sendable {
     }
 
     /// A description of the valid values, phrased to follow "expected" in an error message.
-    var allowed: String {
+    var expectedDescription: String {
         switch self {
         case .text, .raw: "text"
         case .name: "text of 1 to 64 bytes"
@@ -77,58 +77,58 @@ indirect enum SettingKind: Hashable, Sendable {
                 ? "an integer of at least \(range.lowerBound)"
                 : "an integer from \(range.lowerBound) to \(range.upperBound)"
         case .bytes(let range):
-            "a size from \(ByteText.text(range.lowerBound)) to "
-                + "\(ByteText.text(range.upperBound)), such as "
+            "a size from \(ByteSizeFormat.text(range.lowerBound)) to "
+                + "\(ByteSizeFormat.text(range.upperBound)), such as "
                 + (range.contains(512 << 10) ? "512k or 8m" : "64m or 2g")
         case .duration(let range):
-            "a duration from \(DurationText.text(range.lowerBound)) to"
-                + " \(DurationText.text(range.upperBound)), such as "
+            "a duration from \(DurationFormat.text(range.lowerBound)) to"
+                + " \(DurationFormat.text(range.upperBound)), such as "
                 + (range.contains(.milliseconds(500)) ? "500ms, 2s or 5m" : "2s or 5m")
-        case .choice(let words):
-            words.count < 2
-                ? words.joined()
-                : words.dropLast().joined(separator: ", ") + " or " + words[words.count - 1]
-        case .chance: "a percentage from 0% to 100%, such as 0.5%"
+        case .choice(let choices):
+            choices.count < 2
+                ? choices.joined()
+                : choices.dropLast().joined(separator: ", ") + " or " + choices[choices.count - 1]
+        case .percentage: "a percentage from 0% to 100%, such as 0.5%"
         case .host: "a host name or an IP address, without a port"
         case .address(let port):
             port.map { "HOST:PORT, or HOST for port \($0)" } ?? "HOST:PORT"
         case .secretKey: "32 bytes in base64 or hexadecimal"
-        case .list(let kind): "a comma-separated list, each \(kind.allowed)"
-        case .repeated(let kind): kind.allowed
+        case .list(let kind): "a comma-separated list, each \(kind.expectedDescription)"
+        case .repeated(let kind): kind.expectedDescription
         }
     }
 
     /// Splits an argument into values: the non-empty elements of a comma-separated list, otherwise
     /// the argument itself.
-    func parts(of word: Word) -> [Word] {
-        guard case .list = self, let text = word.text else { return [word] }
-        return text.split(separator: ",").map { Word($0.trimmed) }
+    func parts(of argument: RawArgument) -> [RawArgument] {
+        guard case .list = self, let text = argument.text else { return [argument] }
+        return text.split(separator: ",").map { RawArgument($0.trimmed) }
     }
 
     /// Returns whether a single value is valid for this kind.
-    func accepts(_ word: Word) -> Bool {
-        if case .raw = unit { return true }
-        return word.text.map(accepts) ?? false
+    func accepts(_ argument: RawArgument) -> Bool {
+        if case .raw = elementKind { return true }
+        return argument.text.map(accepts) ?? false
     }
 
     /// The port to use for an address that omits it.
-    var assumedPort: UInt16? {
-        if case .address(let port) = unit { port } else { nil }
+    var defaultPort: UInt16? {
+        if case .address(let port) = elementKind { port } else { nil }
     }
 
     /// Whether the setting holds several values, so that repeating its flag appends to them.
-    var isList: Bool { unit != self }
+    var isList: Bool { elementKind != self }
 
     var isBytes: Bool { if case .bytes = self { true } else { false } }
 
     /// Normalises a value. Choices are case-insensitive and are converted to lowercase.
-    func canonical(_ part: Word) -> Word {
-        guard case .choice = unit, let text = part.text else { return part }
-        return Word(text.lowercased())
+    func canonical(_ part: RawArgument) -> RawArgument {
+        guard case .choice = elementKind, let text = part.text else { return part }
+        return RawArgument(text.lowercased())
     }
 
     /// The kind of a single value: for a list, that of its elements.
-    private var unit: SettingKind {
+    private var elementKind: SettingKind {
         switch self {
         case .list(let kind), .repeated(let kind): kind
         default: self
@@ -139,14 +139,14 @@ indirect enum SettingKind: Hashable, Sendable {
         switch self {
         case .text, .raw: true
         case .name: (1...64).contains(part.utf8.count)
-        case .toggle: ToggleText.parse(part) != nil
+        case .toggle: BoolFormat.parse(part) != nil
         case .integer(let range): Int(part).map(range.contains) ?? false
-        case .bytes(let range): ByteText.parse(part).map(range.contains) ?? false
-        case .duration(let range): DurationText.parse(part).map(range.contains) ?? false
-        case .choice(let words): words.contains(part.lowercased())
-        case .chance: ChanceText.parse(part) != nil
-        case .host: AddressText.isHost(part)
-        case .address(let port): AddressText.parse(part, port: port) != nil
+        case .bytes(let range): ByteSizeFormat.parse(part).map(range.contains) ?? false
+        case .duration(let range): DurationFormat.parse(part).map(range.contains) ?? false
+        case .choice(let choices): choices.contains(part.lowercased())
+        case .percentage: PercentFormat.parse(part) != nil
+        case .host: AddressFormat.isHost(part)
+        case .address(let port): AddressFormat.parse(part, port: port) != nil
         case .secretKey: SecretKey(text: part) != nil
         case .list(let kind), .repeated(let kind): kind.accepts(part)
         }

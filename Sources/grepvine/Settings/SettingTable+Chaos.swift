@@ -22,22 +22,22 @@ extension Setting {
             for: ["chaos set", "chaos partition"],
             "Affect traffic from the peer (in), to the peer (out), or both."),
         Setting(
-            flag: "drop", .chance, default: .text("0%"), .general, for: ["chaos set"],
+            flag: "drop", .percentage, default: .text("0%"), .general, for: ["chaos set"],
             "Percentage of internode messages (UDP and TCP) to drop."),
         Setting(
-            flag: "duplicate", .chance, default: .text("0%"), .general, for: ["chaos set"],
+            flag: "duplicate", .percentage, default: .text("0%"), .general, for: ["chaos set"],
             "Percentage of internode messages (UDP and TCP) to deliver twice."),
         Setting(
-            flag: "delay", .duration(.zero...Faults.longestDelay), default: .text("0ms"),
+            flag: "delay", .duration(.zero...LinkFaults.maxDelay), default: .text("0ms"),
             .general, for: ["chaos set"],
             "Delay added to every internode message (UDP and TCP)."),
         Setting(
-            flag: "jitter", .duration(.zero...Faults.longestDelay), default: .text("0ms"),
+            flag: "jitter", .duration(.zero...LinkFaults.maxDelay), default: .text("0ms"),
             .general, for: ["chaos set"],
             "Random variation of --delay, up or down. TCP messages keep their order; UDP packets "
                 + "may not."),
         Setting(
-            flag: "for", .duration(.milliseconds(1)...ChaosRequest.longestTime), .general,
+            flag: "for", .duration(.milliseconds(1)...ChaosRequest.maxDuration), .general,
             for: ["chaos set", "chaos partition"],
             "Remove the fault after this time. Default: keep it until `grepvine chaos heal`."),
     ]

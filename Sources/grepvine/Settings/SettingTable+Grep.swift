@@ -1,27 +1,33 @@
 /// The flags of `grep`. Flags that ripgrep also has keep its names and meanings.
 extension Setting {
-    static let grep: [Setting] = patterns + choosing + showing
+    static let grep: [Setting] = patternFlags + filterFlags + outputFlags
 
-    private static let patterns: [Setting] = [
+    private static let patternFlags: [Setting] = [
         matching(
             "regexp", short: "e", .repeated(.text("PATTERN")),
             "A pattern to search for; may be given several times."),
         matching(
             "file", short: "f", .repeated(.raw("FILE")),
             "Read patterns from a file, one per line."),
-        matching("fixed-strings", short: "F", .toggle, "Treat patterns as literal strings instead of regular expressions."),
+        matching(
+            "fixed-strings", short: "F", .toggle,
+            "Treat patterns as literal strings instead of regular expressions."),
         matching(
             "ignore-case", short: "i", .toggle,
             "Search case-insensitively. The last of -i, -s and -S takes effect."),
-        matching("case-sensitive", short: "s", .toggle, "Search case-sensitively; this is the default."),
-        matching("smart-case", short: "S", .toggle, "Search case-insensitively unless a pattern contains an uppercase letter."),
-        matching("word-regexp", short: "w", .toggle, "Only show matches surrounded by word boundaries."),
+        matching(
+            "case-sensitive", short: "s", .toggle, "Search case-sensitively; this is the default."),
+        matching(
+            "smart-case", short: "S", .toggle,
+            "Search case-insensitively unless a pattern contains an uppercase letter."),
+        matching(
+            "word-regexp", short: "w", .toggle, "Only show matches surrounded by word boundaries."),
         matching("line-regexp", short: "x", .toggle, "Only show matches that span an entire line."),
         matching("invert-match", short: "v", .toggle, "Show lines that do not match."),
         matching(
             "crlf", .toggle, "Treat CRLF as a line terminator."),
         matching(
-            "max-count", short: "m", isRipgreps: true, .integer(1...Int.max),
+            "max-count", short: "m", isRipgrepFlag: true, .integer(1...Int.max),
             "Limit the number of matching lines per document."),
         matching(
             "limit", .integer(1...Int.max),
@@ -43,7 +49,7 @@ extension Setting {
                 + "several times."),
     ]
 
-    private static let choosing: [Setting] = [
+    private static let filterFlags: [Setting] = [
         matching(
             "files", .toggle,
             "Search local files instead of the cluster: the paths after the pattern, or"
@@ -58,7 +64,7 @@ extension Setting {
             "content-type", .choice(["bytes", "text", "json"]),
             "Search only documents of this content type."),
         matching(
-            "newer-than", .duration(.milliseconds(1)...DurationText.longest),
+            "newer-than", .duration(.milliseconds(1)...DurationFormat.maxDuration),
             "Search only documents written within this duration."),
         matching(
             "json-path", .repeated(.text("PATH")),
@@ -72,22 +78,23 @@ extension Setting {
             "Keep searching after a NUL byte and report whether there is a match. Default: stop "
                 + "there."),
         matching(
-            "max-depth", isRipgreps: true, .integer(0...10_000),
+            "max-depth", isRipgrepFlag: true, .integer(0...10_000),
             "With --files: maximum depth of directory traversal."),
         matching(
-            "max-filesize", isRipgreps: true, .bytes(0...(1 << 50)),
+            "max-filesize", isRipgrepFlag: true, .bytes(0...(1 << 50)),
             "With --files: skip files larger than this size."),
     ]
 
-    private static let showing: [Setting] = [
+    private static let outputFlags: [Setting] = [
         output(
-            "line-number", short: "n", shortOff: "N", .toggle,
+            "line-number", short: "n", shortNegation: "N", .toggle,
             "Show line numbers. Enabled by default on a terminal."),
         output("column", .toggle, "Show the 1-based column of the first match on each line."),
         output(
             "byte-offset", short: "b", .toggle,
             "Show the byte offset of each line in its document, or of each match with -o."),
-        output("vimgrep", .toggle, "Print each match on its own line, with line and column numbers."),
+        output(
+            "vimgrep", .toggle, "Print each match on its own line, with line and column numbers."),
         output(
             "heading", .toggle,
             "Print each key once, above its matching lines. Enabled by default on a terminal."),
@@ -96,16 +103,28 @@ extension Setting {
             "Print the key with each match. Enabled by default unless a single file is searched."),
         output("no-filename", short: "I", .toggle, "Never print the key with matching lines."),
         output("pretty", short: "p", .toggle, "Enable colours, headings and line numbers."),
-        output("count", short: "c", .toggle, "Print only the number of matching lines in each document."),
-        output("count-matches", .toggle, "Print only the number of individual matches in each document."),
-        output("files-with-matches", short: "l", .toggle, "Print only the keys of documents with a match."),
+        output(
+            "count", short: "c", .toggle,
+            "Print only the number of matching lines in each document."),
+        output(
+            "count-matches", .toggle,
+            "Print only the number of individual matches in each document."),
+        output(
+            "files-with-matches", short: "l", .toggle,
+            "Print only the keys of documents with a match."),
         output(
             "files-without-match", .toggle, "Print only the keys of documents without a match."),
         output("null", short: "0", .toggle, "Print a NUL byte after each key."),
-        output("only-matching", short: "o", .toggle, "Print only the matched parts of each line, one per output line."),
+        output(
+            "only-matching", short: "o", .toggle,
+            "Print only the matched parts of each line, one per output line."),
         output("quiet", short: "q", .toggle, "Print nothing and stop at the first match."),
-        output("after-context", short: "A", .integer(0...100_000), "Number of lines to show after each match."),
-        output("before-context", short: "B", .integer(0...100_000), "Number of lines to show before each match."),
+        output(
+            "after-context", short: "A", .integer(0...100_000),
+            "Number of lines to show after each match."),
+        output(
+            "before-context", short: "B", .integer(0...100_000),
+            "Number of lines to show before each match."),
         output(
             "context", short: "C", .integer(0...100_000),
             "Number of lines to show before and after each match."),
@@ -124,7 +143,8 @@ extension Setting {
         output(
             "max-columns", short: "M", .integer(0...Int.max),
             "Omit lines longer than this many bytes."),
-        output("max-columns-preview", .toggle, "Print a preview of lines that exceed --max-columns."),
+        output(
+            "max-columns-preview", .toggle, "Print a preview of lines that exceed --max-columns."),
         output("trim", .toggle, "Remove leading whitespace from each printed line."),
         output(
             "sort", .choice(["path", "none"]),
@@ -137,19 +157,21 @@ extension Setting {
     ]
 
     private static func matching(
-        _ flag: String, short: Character? = nil, isRipgreps: Bool = false, _ kind: SettingKind,
+        _ flag: String, short: Character? = nil, isRipgrepFlag: Bool = false, _ kind: SettingKind,
         _ help: String
     ) -> Setting {
         Setting(
-            flag: flag, short: short, kind, .matching, for: ["grep"], isRipgreps: isRipgreps, help)
+            flag: flag, short: short, kind, .matching, for: ["grep"], isRipgrepFlag: isRipgrepFlag,
+            help)
     }
 
     private static func output(
-        _ flag: String, short: Character? = nil, shortOff: Character? = nil, _ kind: SettingKind,
+        _ flag: String, short: Character? = nil, shortNegation: Character? = nil,
+        _ kind: SettingKind,
         _ help: String
     ) -> Setting {
         Setting(
-            flag: flag, short: short, shortOff: shortOff, kind, .output, for: ["grep"],
-            isRipgreps: true, help)
+            flag: flag, short: short, shortNegation: shortNegation, kind, .output, for: ["grep"],
+            isRipgrepFlag: true, help)
     }
 }

@@ -17,7 +17,7 @@ extension Setting {
             "Memory limit for the hints (missed writes) kept for any one replica."),
         Setting(
             key: "hints.age", .duration(.seconds(1)...(.seconds(30 * 86_400))),
-            to: \.node.hints.age, .limits, for: nodes,
+            to: \.node.hints.maxAge, .limits, for: nodes,
             "How long to keep an undelivered hint (a write that a replica missed) before leaving "
                 + "it to anti-entropy repair."),
         Setting(
@@ -31,12 +31,12 @@ extension Setting {
             "Maximum bytes per second that this node fetches for anti-entropy repair."),
         Setting(
             key: "repair.purge", .duration(.milliseconds(100)...(.seconds(86_400))),
-            to: \.node.repair.purge, .cluster, for: nodes,
+            to: \.node.repair.purgeInterval, .cluster, for: nodes,
             "How often to purge tombstones (deletion markers) that all replicas have. Purging "
                 + "waits for unavailable replicas unless tombstones take too much memory."),
         Setting(
             key: "repair.scrub", .duration(.seconds(60)...(.seconds(30 * 86_400))),
-            to: \.node.repair.scrub, .storage, for: nodes,
+            to: \.node.repair.scrubInterval, .storage, for: nodes,
             "Period over which the node verifies the checksums of all its data once, to detect "
                 + "corruption."),
     ]

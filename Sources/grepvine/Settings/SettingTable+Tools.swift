@@ -13,59 +13,59 @@ extension Setting {
     ]
 
     static let bench: [Setting] = [
-        measured(
+        benchFlag(
             "resp", .list(.address(port: nil)),
             "Addresses of Redis-protocol servers to benchmark."),
-        measured(
+        benchFlag(
             "mode", .choice(["proxy", "direct", "both"]), default: "both",
             "How requests are routed: proxy sends all through one node, direct sends each to the "
                 + "key's replicas."),
-        measured(
+        benchFlag(
             "test", .list(.choice(["get", "set"])), default: "get,set",
             "Commands to run in the benchmark."),
-        measured(
+        benchFlag(
             "clients", .integer(1...10_000), default: "50",
             "Number of concurrent requests, or of connections with --resp."),
-        measured(
+        benchFlag(
             "pipeline", .list(.integer(1...1024)), default: "1",
             "With --resp: commands in flight on each connection; several values are measured in "
                 + "turn."
         ),
-        measured(
+        benchFlag(
             "keys", .integer(1...100_000_000), default: "1000000",
             "Number of keys, loaded first and then picked uniformly at random."),
-        measured("size", .integer(1...(1 << 20)), default: "64", "Size of each value, in bytes."),
-        measured(
+        benchFlag("size", .integer(1...(1 << 20)), default: "64", "Size of each value, in bytes."),
+        benchFlag(
             "seconds", .integer(1...3600), default: "2",
             "Duration of one benchmark round, in seconds."),
-        measured(
+        benchFlag(
             "rounds", .integer(1...100), default: "5",
             "Number of benchmark rounds; the median is reported."),
-        measured(
+        benchFlag(
             "rate", .integer(1...100_000_000),
             "With --resp: send this many operations per second regardless of replies, and"
                 + " measure latency from each scheduled send time. Default: no rate limit."),
-        measured(
+        benchFlag(
             "server-pid", .list(.integer(1...Int.max)),
             "With --resp: process IDs of the servers, in the same order, to report their"
                 + " CPU time per operation."),
-        measured(
+        benchFlag(
             "grep", .repeated(.text("PATTERN")),
             "Benchmark grep with this pattern on the cluster's existing data, one query"
                 + " at a time. May be given several times."),
-        measured(
+        benchFlag(
             "seed", .integer(0...Int.max), default: "1",
             "Seed for the random choice of keys."),
-        measured(
+        benchFlag(
             "skip-load", .toggle,
             "Skip loading the keys, because they already exist."),
     ]
 
-    private static func measured(
-        _ flag: String, _ kind: SettingKind, default fallback: String? = nil, _ help: String
+    private static func benchFlag(
+        _ flag: String, _ kind: SettingKind, default defaultValue: String? = nil, _ help: String
     ) -> Setting {
         Setting(
-            flag: flag, kind, default: fallback.map { .text($0) } ?? .none, .load,
+            flag: flag, kind, default: defaultValue.map { .text($0) } ?? .none, .load,
             for: ["bench"], help)
     }
 }

@@ -5,16 +5,16 @@ extension Setting {
     static let all: [Setting] =
         serve + chaos + repair + gossip + connection + grep + load + bench + general
 
-    static func taken(by command: String) -> [Setting] {
+    static func accepted(by command: String) -> [Setting] {
         all.filter { $0.commands.contains(command) }
     }
 
-    private static let serving = ["serve", "config show"]
+    private static let serveCommands = ["serve", "config show"]
     private static let nodes = ["serve", "dev", "config show"]
 
     private static let serve: [Setting] = [
         Setting(
-            key: "name", .name, to: \.node.name, default: .hostAndPort, .node, for: serving,
+            key: "name", .name, to: \.node.name, default: .hostAndPort, .node, for: serveCommands,
             "Name of this node in logs and command output; must be unique in the cluster. "
                 + "Default: host name and port."),
         Setting(
@@ -31,7 +31,7 @@ extension Setting {
             "HTTP port for health checks, metrics and grep; 0 disables it."),
         Setting(
             key: "advertise", .host, to: \.advertisedHost, default: .same(as: "listen"), .node,
-            for: serving,
+            for: serveCommands,
             "Address that others use to reach this node."),
         Setting(
             key: "resp.mode", .choice(of: NodeConfiguration.RESPMode.self), to: \.node.respMode,
@@ -40,15 +40,15 @@ extension Setting {
             "How Redis clients are routed. proxy: any node serves any key. cluster: a"
                 + " node that is not a replica of the key replies with MOVED."),
         Setting(
-            key: "cores", .integer(1...64), default: .text("1"), .node, for: serving,
+            key: "cores", .integer(1...64), default: .text("1"), .node, for: serveCommands,
             "Number of CPU cores to use; the process runs one cluster node per core."),
         Setting(
-            key: "zone", .text("NAME"), to: \.node.zone, .node, for: serving,
+            key: "zone", .text("NAME"), to: \.node.zone, .node, for: serveCommands,
             "Rack or availability zone of this node. Replicas of a key go to different zones "
                 + "where possible."),
         Setting(
             key: "host.label", .text("NAME"), to: \.node.host, default: .hostName, .node,
-            for: serving,
+            for: serveCommands,
             "Name of the machine that this node runs on. Replicas of a key go to different "
                 + "machines where possible."),
         Setting(
@@ -62,15 +62,16 @@ extension Setting {
             key: "cluster", .name, to: \.node.cluster, .cluster, for: nodes,
             "Name of the cluster; nodes with a different cluster name are rejected."),
         Setting(
-            key: "seeds", .list(.node), to: \.node.seeds, .cluster, for: serving,
+            key: "seeds", .list(.node), to: \.node.seeds, .cluster, for: serveCommands,
             "Addresses of nodes to contact to join the cluster. Without seeds, the node forms a "
                 + "single-node cluster at once."),
         Setting(
-            key: "expect", .integer(1...1000), to: \.node.expected, .cluster, for: serving,
+            key: "expect", .integer(1...1000), to: \.node.expectedNodes, .cluster,
+            for: serveCommands,
             "Form a new cluster once this many nodes see one another. Without it a node with "
                 + "seeds only joins."),
         Setting(
-            key: "replace", .text("MEMBER"), to: \.node.replaces, .cluster, for: serving,
+            key: "replace", .text("MEMBER"), to: \.node.replaces, .cluster, for: serveCommands,
             "Dead member that this node replaces, as `grepvine members` names it. Needed only if "
                 + "this node has a different name; ignored once it has joined."),
         Setting(
@@ -93,27 +94,27 @@ extension Setting {
                 + "site) or wan (several sites)."),
         Setting(
             key: "gossip.encryption", .choice(["off", "accept", "prefer", "require"]),
-            default: .none, .cluster, for: serving,
+            default: .none, .cluster, for: serveCommands,
             "Encryption of gossip packets. off: plaintext only. accept: sends plaintext, accepts "
                 + "both. prefer: sends encrypted, accepts both. require: encrypted only. Default: "
                 + "require with a key, off without."),
         Setting(
             key: "gossip.key", .secretKey, default: .none, .cluster,
-            for: serving + ["keyring add", "keyring use", "keyring remove"], isSecret: true,
+            for: serveCommands + ["keyring add", "keyring use", "keyring remove"], isSecret: true,
             "Gossip encryption key: 32 bytes in base64 or hexadecimal. Prefer a file or the "
                 + "environment, as `ps` shows flags."),
         Setting(
             key: "gossip.keyFile", .raw("FILE"), default: .none, .cluster,
-            for: serving + ["keyring add", "keyring use", "keyring remove"],
+            for: serveCommands + ["keyring add", "keyring use", "keyring remove"],
             "File with one to three gossip encryption keys, one per line. The first encrypts, "
                 + "unless --gossip-key is set; all can decrypt."),
         Setting(
-            key: "data", .text("DIR"), to: \.dataDirectory, .storage, for: serving,
+            key: "data", .text("DIR"), to: \.dataDirectory, .storage, for: serveCommands,
             "Directory in which the node persists its data and identity across restarts. Default: "
                 + "data is kept in memory only."),
         Setting(
             key: "fsync", .choice(of: FsyncPolicy.self), to: \.fsync, .storage,
-            for: serving,
+            for: serveCommands,
             "When writes are flushed to disk: before the reply (always), within 10 ms (batch), or "
                 + "when the operating system decides (off)."),
         Setting(
@@ -122,17 +123,18 @@ extension Setting {
             "Whether to index data that has stopped changing, to speed up grep. Takes memory of "
                 + "about a sixth of the data size; results are the same either way."),
         Setting(
-            key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.searchBytes, .limits,
+            key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
             for: nodes,
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "
                 + "marked incomplete. Default: no limit."),
         Setting(
-            key: "grep.maxConcurrent", .integer(1...10_000), to: \.node.limits.grepStreams, .limits,
+            key: "grep.maxConcurrent", .integer(1...10_000), to: \.node.limits.maxConcurrentGreps,
+            .limits,
             for: nodes,
             "Maximum grep queries that this node coordinates at once and, separately, searches of "
                 + "its own data running or queued. Further ones are rejected as overloaded."),
         Setting(
-            key: "max.memory", .bytes((16 << 20)...(1 << 46)), to: \.node.limits.memory, .limits,
+            key: "max.memory", .bytes((16 << 20)...(1 << 46)), to: \.node.limits.maxMemory, .limits,
             for: nodes,
             "Memory limit for data and indexes. --eviction selects the behaviour at this limit."),
         Setting(
@@ -142,16 +144,17 @@ extension Setting {
                 + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "
                 + "that have expired or were not read recently are evicted, oldest first."),
         Setting(
-            key: "max.valueSize", .bytes(1...Server.largestValue), to: \.node.limits.value, .limits,
+            key: "max.valueSize", .bytes(1...Server.maxValueSize), to: \.node.limits.maxValueSize,
+            .limits,
             for: nodes + ["load"],
             "Maximum size of one value, up to 16m."),
         Setting(
-            key: "max.connections", .integer(1...1_000_000), to: \.maximumConnections, .limits,
+            key: "max.connections", .integer(1...1_000_000), to: \.maxConnections, .limits,
             for: nodes,
             "Maximum number of client connections, over all ports."),
         Setting(
             key: "client.timeout", .duration(.milliseconds(100)...(.seconds(3600))),
-            to: \.patience, .limits, for: nodes,
+            to: \.clientTimeout, .limits, for: nodes,
             "Time that a client may take to finish sending a request or to read its replies "
                 + "before it is disconnected."),
         Setting(
@@ -163,26 +166,29 @@ extension Setting {
             default: .text("info"), .logs, for: nodes, "Lowest level of messages to log."),
     ]
 
-    private static let clients =
+    private static let clientCommands =
         [
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "await-sync", "backup create", "restore",
         ] + chaosCommands
 
-    private static let listings = ["keys", "backup create"]
+    private static let keyListingCommands = ["keys", "backup create"]
 
     private static let connection: [Setting] = [
         Setting(
             key: "server", .list(.node), default: .text("127.0.0.1:7946"), .connection,
-            for: clients, "Addresses of nodes to connect to, tried in order; one reachable node is enough."),
+            for: clientCommands,
+            "Addresses of nodes to connect to, tried in order; one reachable node is enough."),
         Setting(
             flag: "server", .node, .connection, for: ["config show"],
             "Show the settings of this running node instead."),
         Setting(
             key: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("5s"), .connection,
-            for: clients.filter { !(["grep", "await-sync"] + listings).contains($0) }
+            for: clientCommands.filter {
+                !(["grep", "await-sync"] + keyListingCommands).contains($0)
+            }
                 + ["config show"],
             "Timeout for each request."),
         Setting(
@@ -191,7 +197,7 @@ extension Setting {
             "Timeout for the entire search."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
-            default: .text("30s"), .connection, for: listings,
+            default: .text("30s"), .connection, for: keyListingCommands,
             "Timeout for listing each page of 50,000 keys."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
@@ -213,7 +219,7 @@ extension Setting {
             flag: "nodes", .integer(1...9), default: .text("3"), .general, for: ["dev"],
             "Number of nodes to run, on consecutive ports."),
         Setting(
-            flag: "ttl", .duration(.milliseconds(1)...DurationText.longest), .general,
+            flag: "ttl", .duration(.milliseconds(1)...DurationFormat.maxDuration), .general,
             for: ["set"], "Time until the key expires. Default: never."),
         Setting(
             flag: "force", .toggle, .general, for: ["keyring use", "keyring remove"],
@@ -241,11 +247,11 @@ extension Setting {
 
     private static let general: [Setting] = [
         Setting(
-            flag: "prefix", .raw("KEYPREFIX"), .general, for: listings + ["del"],
+            flag: "prefix", .raw("KEYPREFIX"), .general, for: keyListingCommands + ["del"],
             "Only keys that begin with this prefix."),
         Setting(
             flag: "glob", short: "g", .repeated(.text("GLOB")), .general,
-            for: listings + ["del"],
+            for: keyListingCommands + ["del"],
             "Only keys that match this glob; a leading ! excludes matches instead. May be given "
                 + "several times."),
         Setting(
@@ -271,11 +277,11 @@ extension Setting {
             "Print the output as JSON."),
         Setting(
             flag: "color", .choice(["auto", "always", "never"]), default: .text("auto"), .output,
-            for: ["grep", "members"], isRipgreps: true,
+            for: ["grep", "members"], isRipgrepFlag: true,
             "When to colour the output. auto: on a terminal, as NO_COLOR, CLICOLOR_FORCE and TERM "
                 + "allow."),
         Setting(
-            flag: "config", .raw("FILE"), .general, for: clients + nodes,
+            flag: "config", .raw("FILE"), .general, for: clientCommands + nodes,
             "JSON file of settings; comments are allowed. Also GREPVINE_CONFIG."),
     ]
 }

@@ -3,26 +3,26 @@ enum Suggestion {
     /// Returns the candidate with the smallest edit distance, if that is at most a third of the
     /// longer name. Otherwise returns the only candidate that begins with `name`, or nil.
     static func nearest(to name: String, among candidates: some Sequence<String>) -> String? {
-        let wanted = Array(name.lowercased().utf8)
+        let target = Array(name.lowercased().utf8)
         var best: (distance: Int, name: String)?
         for candidate in candidates {
             let bytes = Array(candidate.lowercased().utf8)
-            let limit = max(1, max(wanted.count, bytes.count) / 3)
-            let distance = editDistance(wanted, bytes)
+            let limit = max(1, max(target.count, bytes.count) / 3)
+            let distance = editDistance(target, bytes)
             guard distance <= limit else { continue }
             if best.map({ (distance, candidate) < ($0.distance, $0.name) }) ?? true {
                 best = (distance, candidate)
             }
         }
-        return best?.name ?? extended(name, among: candidates)
+        return best?.name ?? uniqueCompletion(name, among: candidates)
     }
 
     /// Returns `; did you mean NAME?`, or an empty string if no candidate is close.
     static func hint(
         for name: String, among candidates: some Sequence<String>,
-        shown: (String) -> String = { $0 }
+        format: (String) -> String = { $0 }
     ) -> String {
-        nearest(to: name, among: candidates).map { "; did you mean \(shown($0))?" } ?? ""
+        nearest(to: name, among: candidates).map { "; did you mean \(format($0))?" } ?? ""
     }
 
     /// Returns the number of insertions, deletions, substitutions and adjacent transpositions
@@ -50,7 +50,8 @@ enum Suggestion {
 
     /// Returns the only candidate that begins with `name`, provided that `name` has at least three
     /// bytes.
-    private static func extended(_ name: String, among candidates: some Sequence<String>) -> String?
+    private static func uniqueCompletion(_ name: String, among candidates: some Sequence<String>)
+        -> String?
     {
         guard name.utf8.count >= 3 else { return nil }
         let longer = candidates.filter { $0.hasPrefix(name) }

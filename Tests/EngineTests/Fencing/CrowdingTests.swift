@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Tombstones that take too much memory")
 struct CrowdingTests {
-    private let test = TestNode { $0.limits.memory = 1 << 20 }
+    private let test = TestNode { $0.limits.maxMemory = 1 << 20 }
 
     @Test("a node takes short-lived keys for as long as they come, and refuses none (T4)")
     func shortLived() throws {
@@ -20,7 +20,7 @@ struct CrowdingTests {
             test.advance(.milliseconds(250))
         }
         #expect(test.metrics.overloaded == 0)
-        #expect(test.metrics.fences.purged > 10_000)
+        #expect(test.metrics.tombstoneGC.purged > 10_000)
     }
 
     @Test("what is full, deleted and filled again takes as much each time (T4)")

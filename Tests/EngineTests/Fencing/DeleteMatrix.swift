@@ -18,8 +18,8 @@ struct DeleteCell: Sendable, CustomTestStringConvertible {
 
     struct Fence: Sendable {
         let name: String
-        let own: FenceMark
-        let sender: FenceMark
+        let own: PurgeHorizon
+        let sender: PurgeHorizon
         /// Their copy may come in here; a write that comes late may.
         let admitsCopy: Bool
         let admitsWrite: Bool
@@ -61,10 +61,10 @@ struct DeleteCell: Sendable, CustomTestStringConvertible {
     /// All versions lie between `low` and `high`.
     private static let low = HybridClock(TestNode.start + .seconds(-200))
     private static let high = HybridClock(TestNode.start + .seconds(-10))
-    private static let none = FenceMark.none
-    private static let raised = FenceMark(fence: high, stable: none.stable)
-    private static let settled = FenceMark(fence: high, stable: high)
-    private static let past = FenceMark(fence: low, stable: low)
+    private static let none = PurgeHorizon.none
+    private static let raised = PurgeHorizon(limit: high, stable: none.stable)
+    private static let settled = PurgeHorizon(limit: high, stable: high)
+    private static let past = PurgeHorizon(limit: low, stable: low)
 
     static let fences = [
         fence("no fences", none, none, copy: true, write: true),
@@ -84,7 +84,7 @@ struct DeleteCell: Sendable, CustomTestStringConvertible {
     ]
 
     private static func fence(
-        _ name: String, _ own: FenceMark, _ sender: FenceMark, copy: Bool, write: Bool,
+        _ name: String, _ own: PurgeHorizon, _ sender: PurgeHorizon, copy: Bool, write: Bool,
         _ keeper: Side? = nil
     ) -> Fence {
         Fence(

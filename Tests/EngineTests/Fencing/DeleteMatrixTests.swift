@@ -11,16 +11,16 @@ private final class Owner {
     let test = TestNode()
     private let partition = Partition(of: "k")
 
-    init(_ record: Record?, at mark: FenceMark, vouching: Bool = false) {
+    init(_ record: Record?, at mark: PurgeHorizon, vouching: Bool = false) {
         if let record { _ = write(record) }
-        var horizons = test.node.replica.fenceTable
-        if vouching { horizons.vouch(partition, upTo: mark.fence) }
-        horizons.begin(partition, above: mark.stable)
-        horizons.raise(partition, to: mark.fence)
+        var horizons = test.node.replica.horizons
+        if vouching { horizons.joinRound(partition, upTo: mark.limit) }
+        horizons.reset(partition, above: mark.stable)
+        horizons.raise(partition, to: mark.limit)
         test.node.replica.restoreHorizon(horizons.entry(of: partition))
     }
 
-    var mark: FenceMark { test.node.replica.fenceTable[partition] }
+    var mark: PurgeHorizon { test.node.replica.horizons[partition] }
 
     var digest: PartitionDigest { test.node.store.digest(of: partition) }
 
@@ -38,20 +38,20 @@ private final class Owner {
     }
 
     /// A copy of another owner.
-    func take(_ record: Record, from mark: FenceMark) -> MergedCopies? {
+    func take(_ record: Record, from mark: PurgeHorizon) -> CopyMergeResult? {
         record.encoded().withUnsafeBytes { bytes in
             test.node.withReplica {
                 $0.mergeCopies(
-                    bytes, from: MarkList(partition, mark), accepts: { _ in true }, &$1)
+                    bytes, from: HorizonList(partition, mark), accepts: { _ in true }, &$1)
             }
         }
     }
 
-    func learn(_ mark: FenceMark) {
-        _ = test.node.withReplica { $0.learn(mark, of: partition, &$1) }
+    func learn(_ mark: PurgeHorizon) {
+        _ = test.node.withReplica { $0.adoptHorizon(mark, of: partition, &$1) }
     }
 
-    func purge() { test.node.replica.purgeWithoutAgreement(partition, behind: mark.stable) }
+    func purge() { test.node.replica.purgeWithoutAgreement(partition, upTo: mark.stable) }
 
     func answer() throws -> String? { try TestFace(test).value("GET k").text }
 }
@@ -77,9 +77,9 @@ struct DeleteMatrixTests {
         let merged = owner.take(theirs, from: cell.fence.sender)
         let winner = cell.fence.admitsCopy ? cell.newest : .ours
         #expect(owner.record == cell.record(of: winner))
-        #expect(merged?.isWhole == cell.fence.admitsCopy)
+        #expect(merged?.isComplete == cell.fence.admitsCopy)
         #expect(merged?.accepted == (winner == .theirs ? 1 : 0))
-        #expect(owner.test.metrics.fences.fencedCopies == (cell.fence.admitsCopy ? 0 : 1))
+        #expect(owner.test.metrics.tombstoneGC.rejectedCopies == (cell.fence.admitsCopy ? 0 : 1))
     }
 
     @Test("a write that comes late stays out behind a fence (T2)", arguments: DeleteCell.all)
@@ -97,7 +97,7 @@ struct DeleteMatrixTests {
             } else if cell.fence.admitsWrite {
                 .superseded(cell.ourRecord?.version ?? .zero)
             } else {
-                .fenced(cell.fence.own.fence, isNew: true)
+                .belowHorizon(cell.fence.own.limit, wasNeverHeld: true)
             }
         #expect(reply == expected)
     }

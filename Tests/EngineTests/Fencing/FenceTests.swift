@@ -33,7 +33,9 @@ struct FenceTests {
         #expect(metric("tombstones") == "0")
         #expect(metric("purged_total") == "40")
         #expect(metric("fence_age_seconds") == "0")
-        #expect(test.metrics.fences.settled > 0 && test.metrics.fences.abandoned == 0)
+        #expect(
+            test.metrics.tombstoneGC.completedRounds > 0
+                && test.metrics.tombstoneGC.abandonedRounds == 0)
         #expect(try face.value("GET k7") == .null)
         #expect(try face.value("GET k70").text == "v")
         #expect(try face.value("DBSIZE") == .integer(60))
@@ -48,40 +50,40 @@ struct FenceTests {
         for key in 0..<10 { #expect(try face.value("SET k\(key) v PX 5000") == .simple("OK")) }
         test.advance(.seconds(640))
         #expect(tombstones == 0)
-        #expect(test.metrics.fences.purged == 10)
+        #expect(test.metrics.tombstoneGC.purged == 10)
         #expect(test.node.store.statistics.liveBytes == 0)
     }
 
     @Test("a fence keeps its distance of ten seconds, however often it is raised (T1)")
     func margin() throws {
-        let test = TestNode { $0.repair.purge = .milliseconds(100) }
+        let test = TestNode { $0.repair.purgeInterval = .milliseconds(100) }
         let face = TestFace(test)
         #expect(try face.value("SET k v") == .simple("OK"))
         #expect(try face.value("DEL k") == .integer(1))
         test.advance(.milliseconds(9900))
-        #expect(test.metrics.fences.purged == 0)
+        #expect(test.metrics.tombstoneGC.purged == 0)
         test.advance(.milliseconds(400))
-        #expect(test.metrics.fences.purged == 1)
+        #expect(test.metrics.tombstoneGC.purged == 1)
     }
 
     @Test("a node alone purges its thousand partitions a few at a time, not in one breath (T4)")
     func thousandPartitions() throws {
         let test = TestNode {
-            $0.repair.purge = .milliseconds(100)
-            $0.repair.purgeWalk = 200
+            $0.repair.purgeInterval = .milliseconds(100)
+            $0.repair.purgeScanLimit = 200
         }
         let face = TestFace(test)
         for key in 0..<6000 { _ = face.call("DEL", "k\(key)") }
         test.advance(.seconds(10))
         var most: UInt64 = 0
         for _ in 0..<100 where test.node.store.statistics.tombstones > 0 {
-            let purged = test.metrics.fences.purged
+            let purged = test.metrics.tombstoneGC.purged
             test.advance(.milliseconds(100))
-            most = max(most, test.metrics.fences.purged - purged)
+            most = max(most, test.metrics.tombstoneGC.purged - purged)
         }
         #expect(test.node.store.statistics.tombstones == 0)
-        #expect(test.metrics.fences.purged == 6000)
-        #expect(test.metrics.fences.settled > 1000)
+        #expect(test.metrics.tombstoneGC.purged == 6000)
+        #expect(test.metrics.tombstoneGC.completedRounds > 1000)
         #expect(most > 0 && most < 1000)
     }
 
@@ -107,7 +109,7 @@ struct FenceTests {
             }
             #expect(failure.code == .conflict && !failure.isDefinite)
         }
-        #expect(test.metrics.fences.fencedWrites == 2)
+        #expect(test.metrics.tombstoneGC.rejectedWrites == 2)
         #expect(try face.value("GET k") == .null)
     }
 }

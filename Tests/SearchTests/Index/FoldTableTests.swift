@@ -7,7 +7,7 @@ import Testing
 struct FoldTableTests {
     @Test("gives everything that is equal without case one stand-in, never a longer one")
     func standIns() {
-        let table = FoldTable.shared
+        let table = CaseFoldTable.shared
         for value in UInt32(0)...0x2_0000 {
             guard let scalar = Unicode.Scalar(value) else { continue }
             let folded = table.folded(value)

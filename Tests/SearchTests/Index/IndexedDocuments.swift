@@ -25,10 +25,10 @@ struct IndexedDocuments {
         }
         let (records, values) = (records, values)
         parts = bytes.withUnsafeBytes { segment in
-            var builder = SegmentIndexBuilder(segment, unitSize: unitSize)
+            var builder = SegmentIndexBuilder(segment, blockSize: unitSize)
             for number in documents.indices {
                 if dead.contains(number) {
-                    builder.pass(record: records[number])
+                    builder.skip(record: records[number])
                 } else {
                     builder.add(
                         record: records[number], key: keys[number], value: values[number])
@@ -53,8 +53,8 @@ struct IndexedDocuments {
 
     /// The units that some byte of document `number` lies in.
     func units(of number: Int, in index: SegmentIndex) -> [Int] {
-        (0..<index.units).filter {
-            index.unit($0).map { $0.range.overlaps(values[number]) } ?? false
+        (0..<index.blockCount).filter {
+            index.block($0).map { $0.range.overlaps(values[number]) } ?? false
         }
     }
 }
@@ -63,17 +63,17 @@ struct BrokenParts: Error {}
 
 extension SegmentIndexParts {
     func withIndex<Result>(_ body: (SegmentIndex?) throws -> Result) rethrows -> Result {
-        try facts.withUnsafeBytes { facts in
-            try units.withUnsafeBytes { units in
+        try header.withUnsafeBytes { facts in
+            try blocks.withUnsafeBytes { units in
                 try documents.withUnsafeBytes { documents in
                     try dictionary.withUnsafeBytes { dictionary in
                         try postings.withUnsafeBytes { postings in
                             try body(
                                 SegmentIndex(
-                                    facts: ByteSection(facts), units: ByteSection(units),
-                                    documents: ByteSection(documents),
-                                    dictionary: ByteSection(dictionary),
-                                    postings: ByteSection(postings)))
+                                    header: IndexSection(facts), blockCount: IndexSection(units),
+                                    documentCount: IndexSection(documents),
+                                    dictionary: IndexSection(dictionary),
+                                    postings: IndexSection(postings)))
                         }
                     }
                 }
@@ -113,12 +113,12 @@ enum NaiveFold {
     }
 
     /// Grams of whole lines with a line feed at both ends.
-    static func grams(_ lines: [UInt8]) -> Set<Gram> {
+    static func grams(_ lines: [UInt8]) -> Set<Trigram> {
         let text = [10] + NaiveFold.text(lines) + (lines.last == 10 ? [] : [10])
         guard text.count >= 3 else { return [] }
         return Set(
             (0..<text.count - 2).filter { text[$0 + 1] != 10 }.map {
-                Gram(
+                Trigram(
                     bits: UInt32(text[$0]) << 16 | UInt32(text[$0 + 1]) << 8
                         | UInt32(text[$0 + 2]))
             })

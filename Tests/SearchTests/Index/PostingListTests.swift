@@ -7,8 +7,8 @@ import Testing
 struct PostingListTests {
     private static func read(_ list: PostingList, _ bytes: [UInt8], units: Int) -> [Int]? {
         bytes.withUnsafeBytes {
-            var set = UnitSet(units: units)
-            guard list.read(ByteSection($0), into: &set) else { return nil }
+            var set = BlockSet(blockCount: units)
+            guard list.read(IndexSection($0), into: &set) else { return nil }
             return (0..<units).filter(set.contains)
         }
     }
@@ -22,9 +22,9 @@ struct PostingListTests {
             }
             var bytes: [UInt8] = [1, 2, 3]
             let form = numbers.map { UInt32($0) }.withUnsafeBufferPointer {
-                PostingList.encode($0, units: units, into: &bytes)
+                PostingList.encode($0, blockCount: units, into: &bytes)
             }
-            let list = PostingList(form: form, range: 3..<bytes.count)
+            let list = PostingList(encoding: form, range: 3..<bytes.count)
             #expect(Self.read(list, bytes, units: units) == numbers)
             #expect(list.range.count <= (units + 7) / 8)
             #expect(bytes.prefix(3) == [1, 2, 3])
@@ -33,16 +33,16 @@ struct PostingListTests {
 
     @Test("are refused when they name a unit that there is not, or one twice, or go on")
     func refused() {
-        let cases: [(PostingList.Form, [UInt8])] = [
-            (.differences, [10]), (.differences, [3, 0]), (.differences, [3, 7]),
-            (.differences, [0x80]), (.differences, [0xff, 0xff, 0xff, 0xff, 0x7f]),
+        let cases: [(PostingList.Encoding, [UInt8])] = [
+            (.deltas, [10]), (.deltas, [3, 0]), (.deltas, [3, 7]),
+            (.deltas, [0x80]), (.deltas, [0xff, 0xff, 0xff, 0xff, 0x7f]),
             (.bitmap, [1]), (.bitmap, [1, 4]), (.bitmap, [1, 2, 3]),
         ]
         for (form, bytes) in cases {
-            let list = PostingList(form: form, range: 0..<bytes.count)
+            let list = PostingList(encoding: form, range: 0..<bytes.count)
             #expect(Self.read(list, bytes, units: 10) == nil, "\(form) \(bytes)")
         }
-        let beyond = PostingList(form: .differences, range: 0..<5)
+        let beyond = PostingList(encoding: .deltas, range: 0..<5)
         #expect(Self.read(beyond, [1, 1], units: 10) == nil)
     }
 
@@ -54,8 +54,8 @@ struct PostingListTests {
                 UInt8.random(in: 0...255, using: &random)
             }
             let units = Int.random(in: 0..<300, using: &random)
-            for form in [PostingList.Form.differences, .bitmap] {
-                let list = PostingList(form: form, range: 0..<bytes.count)
+            for form in [PostingList.Encoding.deltas, .bitmap] {
+                let list = PostingList(encoding: form, range: 0..<bytes.count)
                 let found = Self.read(list, bytes, units: units) ?? []
                 #expect(found.allSatisfy { $0 < units })
             }
@@ -64,12 +64,12 @@ struct PostingListTests {
 
     @Test("sets of units know their neighbours")
     func runs() {
-        var set = UnitSet(units: 200)
+        var set = BlockSet(blockCount: 200)
         let inserted = [0, 1, 2, 63, 64, 65, 100, 199, 200, -1].map { set.insert($0) }
         #expect(inserted == Array(repeating: true, count: 8) + [false, false])
         #expect(set.runs == [0..<3, 63..<66, 100..<101, 199..<200])
         #expect(set.count == 8)
-        #expect(UnitSet(units: 70, all: true).count == 70)
-        #expect(UnitSet(units: 64, all: true).runs == [0..<64])
+        #expect(BlockSet(blockCount: 70, all: true).count == 70)
+        #expect(BlockSet(blockCount: 64, all: true).runs == [0..<64])
     }
 }

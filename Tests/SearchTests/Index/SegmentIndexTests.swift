@@ -19,10 +19,10 @@ struct SegmentIndexTests {
         let documents = Self.documents(seed)
         let indexed = IndexedDocuments(documents)
         try indexed.withIndex { index in
-            var expected: [Gram: [Int]] = [:]
-            for unit in 0..<index.units {
-                let (range, _) = try #require(index.unit(unit))
-                var grams: Set<Gram> = []
+            var expected: [Trigram: [Int]] = [:]
+            for unit in 0..<index.blockCount {
+                let (range, _) = try #require(index.block(unit))
+                var grams: Set<Trigram> = []
                 for value in indexed.values where value.overlaps(range) {
                     grams.formUnion(
                         NaiveFold.grams(Array(indexed.bytes[value.clamped(to: range)])))
@@ -32,15 +32,15 @@ struct SegmentIndexTests {
             for (gram, units) in expected {
                 #expect(Self.units(of: gram, in: index) == units)
             }
-            #expect(Self.units(of: .opaque, in: index) == [])
-            #expect(index.grams == expected.count)
+            #expect(Self.units(of: .unindexedMarker, in: index) == [])
+            #expect(index.trigramCount == expected.count)
         }
     }
 
-    private static func units(of gram: Gram, in index: SegmentIndex) -> [Int] {
-        var set = UnitSet(units: index.units)
+    private static func units(of gram: Trigram, in index: SegmentIndex) -> [Int] {
+        var set = BlockSet(blockCount: index.blockCount)
         #expect(index.read(gram, into: &set))
-        return (0..<index.units).filter(set.contains)
+        return (0..<index.blockCount).filter(set.contains)
     }
 
     @Test("has units that follow one another and cut no line")
@@ -49,8 +49,8 @@ struct SegmentIndexTests {
         let indexed = IndexedDocuments(documents)
         try indexed.withIndex { index in
             var end = 0
-            for unit in 0..<index.units {
-                let (range, record) = try #require(index.unit(unit))
+            for unit in 0..<index.blockCount {
+                let (range, record) = try #require(index.block(unit))
                 #expect(range.lowerBound == end)
                 #expect(indexed.records.last { $0 <= range.lowerBound } == record)
                 if let value = indexed.values.first(where: { $0.contains(range.lowerBound) }) {
@@ -78,7 +78,8 @@ struct SegmentIndexTests {
         let expected = alive.sorted { unique[$0].lexicographicallyPrecedes(unique[$1]) }
         try indexed.withIndex { index in
             #expect(
-                (0..<index.documents).map(index.document) == expected.map { indexed.records[$0] })
+                (0..<index.documentCount).map(index.document)
+                    == expected.map { indexed.records[$0] })
         }
     }
 
@@ -112,7 +113,7 @@ struct SegmentIndexTests {
             )
             for (pattern, expected) in [("needle", text), ("приветы", binary + text)] {
                 let units = try #require(try TrigramPlan(GrepQuery(pattern)).candidates(in: index))
-                #expect((0..<index.units).filter(units.contains) == expected)
+                #expect((0..<index.blockCount).filter(units.contains) == expected)
             }
         }
     }
@@ -120,9 +121,9 @@ struct SegmentIndexTests {
     @Test("of nothing is an index of nothing")
     func empty() throws {
         try IndexedDocuments([[UInt8]]()).withIndex { index in
-            #expect(index.units == 0)
-            #expect(index.grams == 0)
-            #expect(index.unit(0) == nil)
+            #expect(index.blockCount == 0)
+            #expect(index.trigramCount == 0)
+            #expect(index.block(0) == nil)
             #expect(index.document(0) == nil)
             let needle = try TrigramPlan(GrepQuery("needle")).candidates(in: index)
             #expect(needle?.isEmpty == true)
@@ -142,8 +143,8 @@ struct SegmentIndexTests {
                 guard let index else { return }
                 opened += 1
                 for plan in plans { _ = plan.candidates(in: index) }
-                for unit in 0..<min(index.units, 500) {
-                    if let unit = index.unit(unit) {
+                for unit in 0..<min(index.blockCount, 500) {
+                    if let unit = index.block(unit) {
                         #expect(unit.range.upperBound <= index.segmentBytes)
                     }
                     _ = index.document(unit)
@@ -158,7 +159,7 @@ extension SegmentIndexParts {
     /// Changes, cuts or lengthens one part.
     fileprivate mutating func damage(_ random: inout SeededGenerator) {
         let fields: [WritableKeyPath<SegmentIndexParts, [UInt8]>] = [
-            \.facts, \.units, \.documents, \.dictionary, \.postings,
+            \.header, \.blocks, \.documents, \.dictionary, \.postings,
         ]
         let field = fields[Int.random(in: 0..<fields.count, using: &random)]
         guard !self[keyPath: field].isEmpty else { return }

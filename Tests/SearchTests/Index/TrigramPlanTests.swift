@@ -78,8 +78,8 @@ struct TrigramPlanTests {
                     ?? []
                 {
                     let place = indexed.values[number].lowerBound + line.offset
-                    let unit = (0..<index.units).last {
-                        index.unit($0).map { $0.range.lowerBound <= place } ?? false
+                    let unit = (0..<index.blockCount).last {
+                        index.block($0).map { $0.range.lowerBound <= place } ?? false
                     }
                     let isCandidate = unit.map { candidates.contains($0) } ?? false
                     #expect(

@@ -7,13 +7,13 @@ struct FaultyEdgeTests {
     private static let peer = NodeID(high: 1, low: 0)
     private static let start = Instant(nanoseconds: 1_000_000_000)
 
-    private static func way(_ direction: FaultInjector.Direction) -> FaultInjector.Way {
-        FaultInjector.Way(peer: peer, direction: direction)
+    private static func way(_ direction: FaultInjector.Direction) -> FaultInjector.Flow {
+        FaultInjector.Flow(peer: peer, direction: direction)
     }
 
-    private static func edge(_ change: (inout Faults) -> Void) -> FaultyEdge {
-        var edge = FaultyEdge(seed: 3, largestFrame: 1 << 20)
-        var faults = Faults()
+    private static func edge(_ change: (inout LinkFaults) -> Void) -> FaultFilter {
+        var edge = FaultFilter(seed: 3, maxFrameSize: 1 << 20)
+        var faults = LinkFaults()
         change(&faults)
         edge.injector.set(faults, on: way(.incoming), until: nil)
         return edge
@@ -27,12 +27,12 @@ struct FaultyEdgeTests {
 
     /// What passes at once, and how much was looked at.
     private static func screen(
-        _ bytes: [UInt8], _ edge: inout FaultyEdge, at now: Instant = start
+        _ bytes: [UInt8], _ edge: inout FaultFilter, at now: Instant = start
     ) -> (looked: Int, passing: [UInt8]) {
         var passing = IOBuffer()
         let looked = bytes.withUnsafeBytes {
-            edge.screen(
-                frames: $0, peer, .incoming, on: .arrivedFrame(session: 9), now: now,
+            edge.filter(
+                frames: $0, peer, .incoming, on: .incomingFrame(session: 9), now: now,
                 into: &passing)
         }
         return (looked, passing.bytes)
@@ -56,7 +56,7 @@ struct FaultyEdgeTests {
 
     @Test("a frame is lost whole, and the next one arrives whole")
     func losses() {
-        var edge = Self.edge { $0.drop = Chance(millionths: 500_000) ?? .never }
+        var edge = Self.edge { $0.drop = Probability(millionths: 500_000) ?? .never }
         let frames = (0..<200).map { Self.frame($0, size: $0 % 7) }
         let (looked, passing) = Self.screen(frames.flatMap(\.self), &edge)
         #expect(looked == frames.joined().count)
@@ -97,12 +97,12 @@ struct FaultyEdgeTests {
         }
         #expect(edge.counts.heldBytes <= 100 * FrameHeader.size)
         var arrived: [UInt8] = []
-        #expect(edge.take(Self.start - .nanoseconds(1)) == nil)
+        #expect(edge.popDue(Self.start - .nanoseconds(1)) == nil)
         var now = Self.start
         while edge.nextDue < .distantFuture {
             now = max(now, edge.nextDue)
-            while let item = edge.take(now) {
-                #expect(item.way == .arrivedFrame(session: 9))
+            while let item = edge.popDue(now) {
+                #expect(item.destination == .incomingFrame(session: 9))
                 arrived += item.bytes
             }
         }
@@ -118,22 +118,22 @@ struct FaultyEdgeTests {
         var edge = Self.edge { $0.delay = .seconds(1) }
         let frame = Self.frame(1, size: (1 << 20) - FrameHeader.size)
         for _ in 0..<20 { _ = Self.screen(frame, &edge) }
-        #expect(edge.counts.heldBytes == FaultyEdge.mostHeld)
+        #expect(edge.counts.heldBytes == FaultFilter.maxDelayedBytes)
         #expect(edge.counts.overflowed == 4)
         #expect(edge.counts.delayed == 20)
         let due = Self.start + .seconds(1)
-        for _ in 0..<16 { #expect(edge.take(due) != nil) }
-        #expect(edge.take(due) == nil)
+        for _ in 0..<16 { #expect(edge.popDue(due) != nil) }
+        #expect(edge.popDue(due) == nil)
         #expect(edge.counts.heldBytes == 0)
     }
 
     @Test("datagrams pass, are lost, come twice or are held back")
     func datagrams() {
-        func times(_ change: (inout Faults) -> Void) -> (now: Int, held: Int) {
+        func times(_ change: (inout LinkFaults) -> Void) -> (now: Int, held: Int) {
             var edge = Self.edge(change)
-            let now = edge.screen(
+            let now = edge.filter(
                 datagram: [1, 2], Self.peer, .incoming,
-                on: .arrivedDatagram(from: Address(host: "a", port: 1)), now: Self.start)
+                on: .incomingDatagram(from: Address(host: "a", port: 1)), now: Self.start)
             return (now, edge.counts.heldBytes / 2)
         }
         #expect(times { _ in } == (1, 0))
@@ -150,14 +150,14 @@ struct FaultyEdgeTests {
     @Test("held items leave by time, then by coming, as a sorted list would have it")
     func order() {
         var dice = SeededGenerator(seed: 11)
-        var held = HeldTraffic(limit: 1 << 20)
+        var held = DelayQueue(limit: 1 << 20)
         var model: [(due: Int, bytes: [UInt8])] = []
         for step in 0..<2000 {
             if dice.next() % 3 < 2 {
                 let due = Int(dice.next() % 100)
                 let bytes = withUnsafeBytes(of: UInt32(step)) { Array($0) }
-                let way = HeldTraffic.Way.frame(session: 1)
-                let isHeld = held.hold(
+                let way = DelayQueue.Destination.outgoingFrame(session: 1)
+                let isHeld = held.enqueue(
                     bytes, on: way, until: Instant(nanoseconds: Int64(due)))
                 #expect(isHeld)
                 let place = model.firstIndex { $0.due > due } ?? model.count
@@ -166,7 +166,7 @@ struct FaultyEdgeTests {
                 let now = Int(dice.next() % 100)
                 let expected = model.first.flatMap { $0.due <= now ? $0.bytes : nil }
                 if expected != nil { model.removeFirst() }
-                #expect(held.take(Instant(nanoseconds: Int64(now)))?.bytes == expected)
+                #expect(held.popDue(Instant(nanoseconds: Int64(now)))?.bytes == expected)
             }
             #expect(held.bytes == model.count * 4)
         }

@@ -22,7 +22,7 @@ struct LineBlockTests {
     }
 
     private static func lines(_ bytes: [UInt8]) -> [DocumentHit.Line]? {
-        bytes.withUnsafeBytes { LineBlock.lines($0) }
+        bytes.withUnsafeBytes { HitLineCodec.decode($0) }
     }
 
     @Test("come back as they went, in as many bytes as was said")
@@ -31,8 +31,8 @@ struct LineBlockTests {
         for count in [0, 1, 2, 3, 50] {
             for _ in 0..<40 {
                 let lines = (0..<count).map { _ in Self.line(&dice) }
-                let bytes = LineBlock.bytes(lines)
-                #expect(bytes.count == LineBlock.size(of: lines))
+                let bytes = HitLineCodec.encode(lines)
+                #expect(bytes.count == HitLineCodec.size(of: lines))
                 #expect(Self.lines(bytes) == lines)
             }
         }
@@ -42,7 +42,7 @@ struct LineBlockTests {
     func hostile() {
         var dice = SeededGenerator(seed: 12)
         for _ in 0..<200 {
-            let one = LineBlock.bytes([Self.line(&dice)])
+            let one = HitLineCodec.encode([Self.line(&dice)])
             for length in 1..<one.count where length < 20 || length + 2 > one.count {
                 #expect(Self.lines(Array(one[..<length])) == nil)
             }
@@ -52,7 +52,7 @@ struct LineBlockTests {
             let limit = [3, 16, 255].randomElement(using: &dice)! as UInt8
             let bytes = (0..<count).map { _ in UInt8.random(in: 0...limit, using: &dice) }
             guard let lines = Self.lines(bytes) else { continue }
-            #expect(LineBlock.bytes(lines) == bytes)
+            #expect(HitLineCodec.encode(lines) == bytes)
             for line in lines { for match in line.matches { _ = line.text[match] } }
         }
         // A billion matches, a text of 2^62 bytes, a number of 64 bits, one with a needless byte.
@@ -78,7 +78,7 @@ struct LineBlockTests {
         let bytes = Response.hits(GrepBatch(stream: 1, hits: [hit])).encoded()
         #expect(bytes.count < 16 << 20)
         let answer = try bytes.withUnsafeBytes { try Response(decoding: $0) }
-        guard case .hits(let batch) = answer else { throw MsgpackError.end }
+        guard case .hits(let batch) = answer else { throw MsgpackError.unexpectedEnd }
         #expect(batch.hits == [hit])
     }
 }

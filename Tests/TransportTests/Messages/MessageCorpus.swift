@@ -8,23 +8,23 @@ enum MessageCorpus {
         clock: HybridClock(rawValue: 0x018f_0000_0000_0001), origin: 0xfeed_beef_0000_0001)
 
     static let hellos = [
-        Hello(role: .client, cluster: "", name: "tool"),
-        Hello(
+        HandshakeHello(role: .client, cluster: "", name: "tool"),
+        HandshakeHello(
             protocols: 1...9, role: .node, cluster: "gärten", clusterID: id,
             node: NodeID(high: 0, low: 1), bootEpoch: .max, name: "n1"),
     ]
 
     static let welcomes = [
-        Welcome(
+        HandshakeWelcome(
             protocolVersion: 1, cluster: "vines", clusterID: nil, node: id, name: "n1", epoch: 0),
-        Welcome(
+        HandshakeWelcome(
             protocolVersion: .max, cluster: "vines", clusterID: id, node: id, name: "",
             epoch: .max),
     ]
 
     static let refusals = [
-        Refused.wrongCluster(ours: "red", oursID: nil, theirs: "blue", theirsID: id),
-        Refused.unsupportedProtocol(ours: 1...2, theirs: 3...4),
+        HandshakeRejection.wrongCluster(ours: "red", oursID: nil, theirs: "blue", theirsID: id),
+        HandshakeRejection.unsupportedProtocol(ours: 1...2, theirs: 3...4),
     ]
 
     static let requests: [Request] = [
@@ -33,7 +33,7 @@ enum MessageCorpus {
         .set("k", value: [], .bytes, .never, nil),
         .set("k", value: Array("text".utf8), .text, .keep, .quorum),
         .set(
-            Key([UInt8](repeating: 7, count: Key.longest)), value: [UInt8](0...255), .json,
+            Key([UInt8](repeating: 7, count: Key.maxLength)), value: [UInt8](0...255), .json,
             .at(WallTime(milliseconds: -1)), .all),
         .set("k", value: [1], .bytes, .never, .all, retrying: version),
         .set("k", value: [1], .bytes, .after(.milliseconds(1500)), .quorum),
@@ -42,21 +42,21 @@ enum MessageCorpus {
         .expire("k", .at(WallTime(milliseconds: .max)), .all),
         .grep(GrepQuery("foo|bar")), .grep(fullQuery), .grep(recentQuery),
         .grepNext(stream: .max), .grepCancel(stream: 0),
-        .topology, .members, .explain("k"), .settings, .condition, .keyring(.list),
+        .topology, .members, .explain("k"), .settings, .health, .keyring(.list),
         .keyring(.change([UInt8](repeating: 9, count: 90))),
         .repair(RepairRequest()),
-        .repair(RepairRequest(partition: Partition(number: 1023), starts: true)),
+        .repair(RepairRequest(partition: Partition(number: 1023), startsRepair: true)),
         .chaos(.show), .chaos(.heal(peer: nil)), .chaos(.heal(peer: "n2")),
-        .chaos(.set(.none, peer: nil, .incoming, lasting: nil)),
-        .chaos(.set(faults, peer: "n2", .both, lasting: .milliseconds(1500))),
+        .chaos(.set(.none, peer: nil, .incoming, duration: nil)),
+        .chaos(.set(faults, peer: "n2", .both, duration: .milliseconds(1500))),
     ]
 
-    static let faults: Faults = {
-        var faults = Faults()
+    static let faults: LinkFaults = {
+        var faults = LinkFaults()
         faults.drop = .always
-        faults.duplicate = Chance(millionths: 5000) ?? .never
+        faults.duplicate = Probability(millionths: 5000) ?? .never
         faults.delay = .microseconds(20_500)
-        faults.jitter = Faults.longestDelay
+        faults.jitter = LinkFaults.maxDelay
         faults.isCut = true
         return faults
     }()
@@ -65,14 +65,14 @@ enum MessageCorpus {
         var query = GrepQuery("naïve")
         query.options.isLiteral = true
         query.options.wholeWords = true
-        query.output = .counts
-        query.before = 2
-        query.after = 70_000
+        query.output = .lineCounts
+        query.contextBefore = 2
+        query.contextAfter = 70_000
         query.keyPrefix = Array("docs/".utf8)
         query.limit = 0
         query.limitPerDocument = 9
         query.options.endsLinesWithCRLF = true
-        query.binary = .isReported
+        query.binary = .report
         query.filter.globs = ["*.{c,h}", "!vendor/"]
         query.filter.contentType = .json
         query.filter.notBefore = WallTime(milliseconds: 1_700_000_000_000)
@@ -103,10 +103,10 @@ enum MessageCorpus {
             .topology(topology(members: 5, replicas: 3)),
             .members([]), .members(statuses),
             .explanation(
-                Explanation(
+                KeyPlacement(
                     key: "k", slot: Slot(of: "k"), partition: Partition(of: "k"), epoch: 4,
                     owners: statuses, route: "reads go to n1")),
-            .condition(NodeCondition()), .condition(condition),
+            .health(NodeHealth()), .health(condition),
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .chaos(ChaosReport()), .chaos(chaos),
             .settings([SettingValue(name: "replicas", value: "3", origin: "flag --replicas")]),
@@ -115,17 +115,17 @@ enum MessageCorpus {
     static let repair: RepairReport = {
         var report = RepairReport()
         (report.partitions, report.unreachable, report.dirty, report.differing) = (9, 1, 2, 3)
-        (report.recovering, report.running, report.oldestClean) = (4, 2, .seconds(77))
-        (report.hints, report.oldestProof) = (9, .milliseconds(5))
+        (report.recovering, report.running, report.maxTimeSinceInSync) = (4, 2, .seconds(77))
+        (report.hints, report.maxTimeSinceReplicated) = (9, .milliseconds(5))
         (report.rounds, report.exchanges, report.differences) = (5, 6, 7)
         (report.applied, report.sentBytes, report.receivedBytes) = (8, .max, 10)
         return report
     }()
 
-    static let condition: NodeCondition = {
-        var condition = NodeCondition()
-        (condition.complaint, condition.evicts) = ("recovering 3 partitions", true)
-        (condition.keys, condition.memory, condition.room) = (7, 1 << 40, 1 << 41)
+    static let condition: NodeHealth = {
+        var condition = NodeHealth()
+        (condition.problem, condition.evicts) = ("recovering 3 partitions", true)
+        (condition.keys, condition.memory, condition.memoryLimit) = (7, 1 << 40, 1 << 41)
         return condition
     }()
 
@@ -147,9 +147,9 @@ enum MessageCorpus {
         guard let ring = Keyring(number: 3, keys: names, primary: names[1]) else {
             preconditionFailure("the corpus contradicts itself")
         }
-        let nodes = KeyringReport.Standing.allCases.map { standing in
-            KeyringReport.Node(
-                id: id, name: "n1", standing: standing, ring: standing == .current ? ring : nil)
+        let nodes = KeyringReport.SyncState.allCases.map { standing in
+            KeyringReport.NodeStatus(
+                id: id, name: "n1", state: standing, ring: standing == .current ? ring : nil)
         }
         return KeyringReport(ring: ring, nodes: nodes)
     }()
@@ -158,13 +158,13 @@ enum MessageCorpus {
         var status = MemberStatus(
             id: id, name: "n1", address: Address(host: "::1", port: 7000), respPort: 6379,
             httpPort: 0, zone: "a", liveness: liveness, incarnation: 3, bootEpoch: 9,
-            partitions: 1024, recovering: 1)
+            ownedPartitions: 1024, recoveringPartitions: 1)
         status.accusers = liveness == .suspect ? 2 : 0
-        status.roundTrip = liveness == .left ? nil : .microseconds(350)
-        status.callTime = liveness == .alive ? .microseconds(90) : nil
+        status.roundTripTime = liveness == .left ? nil : .microseconds(350)
+        status.requestLatency = liveness == .alive ? .microseconds(90) : nil
         status.isAvoided = liveness == .suspect
         status.clockOffset = liveness == .alive ? .milliseconds(-3_600_000) : nil
-        status.protocols = 1...2
+        status.protocolVersions = 1...2
         return status
     }
 
@@ -188,11 +188,11 @@ enum MessageCorpus {
         summary.cursor = "AbC-_"
         summary.documentsSearched = 12
         summary.bytesSearched = .max
-        var work = SearchWork()
-        (work.units, work.candidates, work.skippedBytes) = (.max, 0, 1 << 40)
-        summary.searches = [
-            NodeSearch(node: NodeID(high: 1, low: .max), name: "n1", work: work),
-            NodeSearch(node: NodeID(high: 2, low: 0), name: "", work: SearchWork()),
+        var work = SearchStats()
+        (work.blocks, work.candidateBlocks, work.skippedBytes) = (.max, 0, 1 << 40)
+        summary.nodeStats = [
+            NodeSearchStats(node: NodeID(high: 1, low: .max), name: "n1", stats: work),
+            NodeSearchStats(node: NodeID(high: 2, low: 0), name: "", stats: SearchStats()),
         ]
         return summary
     }()
@@ -241,9 +241,9 @@ enum MessageKind: CaseIterable, Sendable {
     func recoded(_ bytes: [UInt8]) -> [UInt8]? {
         bytes.withUnsafeBytes { bytes in
             switch self {
-            case .hello: (try? Hello(decoding: bytes))?.encoded()
-            case .welcome: (try? Welcome(decoding: bytes))?.encoded()
-            case .refused: (try? Refused(decoding: bytes))?.encoded()
+            case .hello: (try? HandshakeHello(decoding: bytes))?.encoded()
+            case .welcome: (try? HandshakeWelcome(decoding: bytes))?.encoded()
+            case .refused: (try? HandshakeRejection(decoding: bytes))?.encoded()
             case .request: (try? Request(decoding: bytes))?.encoded()
             case .response: (try? Response(decoding: bytes))?.encoded()
             }

@@ -5,18 +5,21 @@ import Testing
 @Suite("Messages come out as they went in")
 struct MessageRoundTripTests {
     @Test("a hello", arguments: MessageCorpus.hellos)
-    func hello(_ hello: Hello) throws {
-        #expect(try hello.encoded().withUnsafeBytes { try Hello(decoding: $0) } == hello)
+    func hello(_ hello: HandshakeHello) throws {
+        #expect(try hello.encoded().withUnsafeBytes { try HandshakeHello(decoding: $0) } == hello)
     }
 
     @Test("a welcome", arguments: MessageCorpus.welcomes)
-    func welcome(_ welcome: Welcome) throws {
-        #expect(try welcome.encoded().withUnsafeBytes { try Welcome(decoding: $0) } == welcome)
+    func welcome(_ welcome: HandshakeWelcome) throws {
+        #expect(
+            try welcome.encoded().withUnsafeBytes { try HandshakeWelcome(decoding: $0) } == welcome)
     }
 
     @Test("a refusal", arguments: MessageCorpus.refusals)
-    func refused(_ refused: Refused) throws {
-        #expect(try refused.encoded().withUnsafeBytes { try Refused(decoding: $0) } == refused)
+    func refused(_ refused: HandshakeRejection) throws {
+        #expect(
+            try refused.encoded().withUnsafeBytes { try HandshakeRejection(decoding: $0) }
+                == refused)
     }
 
     @Test("every request", arguments: MessageCorpus.requests.indices)
@@ -42,10 +45,10 @@ struct MessageRoundTripTests {
     func hugeLimit() throws {
         var query = GrepQuery("x")
         query.limit = .max
-        query.after = .max
+        query.contextAfter = .max
         let bytes = Request.grep(query).encoded()
-        query.limit = MsgpackReader.largestCount
-        query.after = MsgpackReader.largestCount
+        query.limit = MsgpackReader.maxCount
+        query.contextAfter = MsgpackReader.maxCount
         #expect(try bytes.withUnsafeBytes { try Request(decoding: $0) } == .grep(query))
     }
 
@@ -61,16 +64,17 @@ struct MessageRoundTripTests {
 
     @Test("a refusal names both clusters, and both ids when only those differ")
     func refusalsNameBoth() {
-        let names = Refused.wrongCluster(
+        let names = HandshakeRejection.wrongCluster(
             ours: "red", oursID: MessageCorpus.id, theirs: "blue", theirsID: nil)
         #expect(names.failure.message.contains("\"red\""))
         #expect(names.failure.message.contains("\"blue\""))
         let other = NodeID(high: 1, low: 2)
-        let ids = Refused.wrongCluster(
+        let ids = HandshakeRejection.wrongCluster(
             ours: "red", oursID: MessageCorpus.id, theirs: "red", theirsID: other)
         #expect(ids.failure.message.contains(MessageCorpus.id.description))
         #expect(ids.failure.message.contains(other.description))
-        let versions = Refused.unsupportedProtocol(ours: 1...2, theirs: 3...4).failure.message
+        let versions = HandshakeRejection.unsupportedProtocol(ours: 1...2, theirs: 3...4).failure
+            .message
         #expect(versions.contains("1 to 2") && versions.contains("3 to 4"))
     }
 
@@ -88,6 +92,6 @@ struct MessageRoundTripTests {
         arguments: [(2, 1...2), (3, 1...3), (4, 1...3), (nil, 1...3)]
             as [(UInt16?, ClosedRange<UInt16>)])
     func spoken(common: UInt16?, versions: ClosedRange<UInt16>) {
-        #expect(ProtocolVersion.spoken(among: common, of: 1...3) == versions)
+        #expect(ProtocolVersion.usable(among: common, of: 1...3) == versions)
     }
 }

@@ -61,7 +61,7 @@ struct ReplicaMessageTests {
             var bytes = record.encoded()
             var expected = record
             expected.version = Self.version(123_456)
-            Record.restamp(&bytes, expected.version)
+            Record.setVersion(&bytes, expected.version)
             #expect(decoded(bytes) == expected)
         }
     }
@@ -108,10 +108,12 @@ struct ReplicaMessageTests {
     @Test(
         "each reply to a write comes back",
         arguments: [
-            .accepted, .superseded(version(9)), .fenced(HybridClock(rawValue: 4), isNew: true),
-            .fenced(HybridClock(rawValue: 4), isNew: false), .forgotten(version(9)),
+            .accepted, .superseded(version(9)),
+            .belowHorizon(HybridClock(rawValue: 4), wasNeverHeld: true),
+            .belowHorizon(HybridClock(rawValue: 4), wasNeverHeld: false),
+            .supersededMayHaveHeld(version(9)),
             .notOwner(epoch: 8), .overloaded, .refused(.badRequest), .refused(.tooLarge),
-            .refused(.clockSkew), .held,
+            .refused(.clockSkew), .acceptedWhileRecovering,
         ] as [WriteCoordinator.Reply])
     func writeReply(_ reply: WriteCoordinator.Reply) {
         let bytes = WriteReplyMessage(reply).encoded()
@@ -137,7 +139,7 @@ struct ReplicaMessageTests {
                 #expect(found.map { Array($0.key) } == [1, 2])
             }
         }
-        for key in [[], [UInt8](repeating: 1, count: Key.longest + 1)] as [[UInt8]] {
+        for key in [[], [UInt8](repeating: 1, count: Key.maxLength + 1)] as [[UInt8]] {
             let body = ReadMessage.encoded(wantsValue: true, key: key)
             #expect(body.withUnsafeBytes { ReadMessage.decode($0) } == nil)
         }
@@ -145,27 +147,27 @@ struct ReplicaMessageTests {
 
     @Test("a report of a missed write comes back, and no part of it is one")
     func missed() {
-        let message = MissedMessage(
+        let message = MissedWriteMessage(
             owner: NodeID(high: 1, low: 2), version: Self.version(7), key: Key([7, 8, 9]))
         let bytes = message.encoded()
-        #expect(bytes.withUnsafeBytes { MissedMessage(decoding: $0) } == message)
+        #expect(bytes.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == message)
         for count in 0...32 {
-            #expect(bytes[..<count].withUnsafeBytes { MissedMessage(decoding: $0) } == nil)
+            #expect(bytes[..<count].withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
         }
-        let long = bytes + [UInt8](repeating: 1, count: Key.longest)
-        #expect(long.withUnsafeBytes { MissedMessage(decoding: $0) } == nil)
+        let long = bytes + [UInt8](repeating: 1, count: Key.maxLength)
+        #expect(long.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
     }
 
     @Test("each answer to a read comes back, and no part of it is one")
     func readReply() {
         let now = WallTime(milliseconds: 5)
-        var answers: [ReadAnswer?] = [
+        var answers: [ReplicaReadReply?] = [
             nil, .absent(), .absent(isRecovering: true),
             .evicted(upTo: HybridClock(rawValue: 1 << 60)),
         ]
         for record in Self.records {
-            answers.append(ReadAnswer(record, at: now, withValue: false))
-            answers.append(ReadAnswer(record, at: now, isRecovering: true))
+            answers.append(ReplicaReadReply(record, at: now, withValue: false))
+            answers.append(ReplicaReadReply(record, at: now, isRecovering: true))
         }
         for answer in answers {
             let bytes = ReadReplyMessage(answer).encoded()
@@ -173,7 +175,7 @@ struct ReplicaMessageTests {
                 Issue.record("\(String(describing: answer)) did not come back")
                 continue
             }
-            #expect(found.answer == answer)
+            #expect(found.reply == answer)
             for count in bytes.indices where count != 24 {
                 #expect(readReply(Array(bytes[..<count])) == nil)
             }
@@ -183,10 +185,10 @@ struct ReplicaMessageTests {
     @Test("an answer whose record contradicts it is refused")
     func contradiction() {
         let record = Self.records[0]
-        var answer = ReadAnswer(record, at: WallTime(milliseconds: 0))
+        var answer = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
         answer.version = Self.version(2)
         #expect(readReply(ReadReplyMessage(answer).encoded()) == nil)
-        answer = ReadAnswer(record, at: WallTime(milliseconds: 0))
+        answer = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
         answer.state = .evicted
         #expect(readReply(ReadReplyMessage(answer).encoded()) == nil)
         answer.state = .tombstone

@@ -37,12 +37,12 @@ struct CipherTests {
         let cipher = AuthenticatedCipher(try #require(Self.key))
         let clear = Array("vines".utf8) + Array(UInt8(100)..<112)
         var message = clear + Array("sealed gossip".utf8) + [UInt8](repeating: 0, count: 16)
-        cipher.seal(&message, clear: clear.count)
+        cipher.encrypt(&message, associatedLength: clear.count)
         // Computed with Python's cryptography.
         let expected = "3b7ebf0a1c8d76f951112c81aab1f98f8371d799a7d8a690dc677836d0"
         let text = message[clear.count...].map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }
         #expect(text.joined() == expected)
-        #expect(cipher.open(&message, clear: clear.count))
+        #expect(cipher.decrypt(&message, associatedLength: clear.count))
         #expect(
             String(decoding: message[clear.count...].dropLast(16), as: UTF8.self) == "sealed gossip"
         )
@@ -55,11 +55,11 @@ struct CipherTests {
             let body = (0..<count).map { UInt8(truncatingIfNeeded: $0 ^ count) }
             let clear = [UInt8](repeating: UInt8(count), count: 12 + count % 7)
             var message = clear + body + [UInt8](repeating: 0, count: 16)
-            cipher.seal(&message, clear: clear.count)
+            cipher.encrypt(&message, associatedLength: clear.count)
             var damaged = message
             damaged[count * 31 % damaged.count] ^= 4
-            #expect(!cipher.open(&damaged, clear: clear.count))
-            #expect(cipher.open(&message, clear: clear.count))
+            #expect(!cipher.decrypt(&damaged, associatedLength: clear.count))
+            #expect(cipher.decrypt(&message, associatedLength: clear.count))
             #expect(message[clear.count..<clear.count + count] == body[...])
         }
     }
@@ -68,7 +68,7 @@ struct CipherTests {
     func short(_ count: Int) throws {
         let cipher = AuthenticatedCipher(try #require(Self.key))
         var bytes = [UInt8](repeating: 0, count: count)
-        for clear in 0...count { #expect(!cipher.open(&bytes, clear: clear)) }
+        for clear in 0...count { #expect(!cipher.decrypt(&bytes, associatedLength: clear)) }
     }
 }
 
@@ -79,46 +79,48 @@ struct KeyringLetterTests {
     private static let base = Keyring.Version(number: 8, tag: 9)
 
     private static let orders = [
-        KeyringOrder(KeyringChange(.add(keys[1].id), base: base), adding: keys[1]),
-        KeyringOrder(KeyringChange(.use(keys[0].id), base: base, isForced: true)),
-        KeyringOrder(KeyringChange(.remove(keys[2].id), base: base)),
+        KeyringChangePayload(
+            KeyringChange(.add(keys[1].id), expectedVersion: base), adding: keys[1]),
+        KeyringChangePayload(
+            KeyringChange(.use(keys[0].id), expectedVersion: base, isForced: true)),
+        KeyringChangePayload(KeyringChange(.remove(keys[2].id), expectedVersion: base)),
     ]
 
-    private static func content(_ count: Int) throws -> KeyringContent {
+    private static func content(_ count: Int) throws -> KeyringMaterial {
         let some = Array(keys.prefix(count))
         let ring = try #require(
             Keyring(number: 7, keys: some.map(\.id), primary: some[count - 1].id))
-        return try #require(KeyringContent(ring, some))
+        return try #require(KeyringMaterial(ring, some))
     }
 
     private static func seal(_ content: [UInt8], key: Int = 0) -> [UInt8] {
-        KeyringLetter.seal(
+        KeyringEnvelope.encrypt(
             content, .change, cluster: "vines", key: keys[key], cipher: cipher(key),
-            nonce: KeyringLetter.randomNonce())
+            nonce: KeyringEnvelope.randomNonce())
     }
 
     @Test("orders and rings come back as they went")
     func roundTrip() throws {
-        for order in Self.orders { #expect(KeyringOrder(order.encoded[...]) == order) }
+        for order in Self.orders { #expect(KeyringChangePayload(order.encoded[...]) == order) }
         for count in 1...3 {
             let content = try Self.content(count)
-            #expect(KeyringContent(content.encoded[...]) == content)
-            #expect(content.encoded.count + 48 <= KeyringLetter.longest)
+            #expect(KeyringMaterial(content.encoded[...]) == content)
+            #expect(content.encoded.count + 48 <= KeyringEnvelope.maxSize)
         }
     }
 
     @Test("no prefix and no longer form of an order or a ring is one")
     func total() throws {
         for bytes in Self.orders.map(\.encoded) {
-            for end in bytes.indices { #expect(KeyringOrder(bytes[..<end]) == nil) }
-            #expect(KeyringOrder((bytes + [0])[...]) == nil)
+            for end in bytes.indices { #expect(KeyringChangePayload(bytes[..<end]) == nil) }
+            #expect(KeyringChangePayload((bytes + [0])[...]) == nil)
         }
         let ring = try Self.content(2).encoded
         for end in ring.indices where end != 12 + 32 {
-            #expect(KeyringContent(ring[..<end]) == nil)
+            #expect(KeyringMaterial(ring[..<end]) == nil)
         }
-        #expect(KeyringContent((ring + [0])[...]) == nil)
-        #expect(KeyringContent((ring + ring)[...]) == nil)
+        #expect(KeyringMaterial((ring + [0])[...]) == nil)
+        #expect(KeyringMaterial((ring + ring)[...]) == nil)
     }
 
     @Test("random and damaged contents are refused or understood, and nothing else")
@@ -126,17 +128,17 @@ struct KeyringLetterTests {
         let corpus = Self.orders.map(\.encoded) + [try Self.content(3).encoded]
         Hostile.random(seed: 77, corpus: corpus) { bytes in
             let bytes = Array(bytes)
-            if let order = KeyringOrder(bytes[...]) { #expect(order.encoded == bytes) }
-            if let content = KeyringContent(bytes[...]) { #expect(content.encoded == bytes) }
-            if let state = KeyringLetter.key(of: bytes) { #expect(state.rawValue <= .max) }
+            if let order = KeyringChangePayload(bytes[...]) { #expect(order.encoded == bytes) }
+            if let content = KeyringMaterial(bytes[...]) { #expect(content.encoded == bytes) }
+            if let state = KeyringEnvelope.key(of: bytes) { #expect(state.rawValue <= .max) }
         }
     }
 
     @Test("an order that names another key than it brings is none")
     func wrongName() {
-        let order = KeyringOrder(
-            KeyringChange(.add(Self.keys[0].id), base: Self.base), adding: Self.keys[1])
-        #expect(KeyringOrder(order.encoded[...]) == nil)
+        let order = KeyringChangePayload(
+            KeyringChange(.add(Self.keys[0].id), expectedVersion: Self.base), adding: Self.keys[1])
+        #expect(KeyringChangePayload(order.encoded[...]) == nil)
     }
 
     @Test("a letter opens with its key, purpose and cluster, and with no others (S6)")
@@ -144,14 +146,14 @@ struct KeyringLetterTests {
         let content = Self.orders[0].encoded
         let letter = Self.seal(content)
         func open(
-            _ letter: [UInt8], _ purpose: KeyringLetter.Purpose, _ cluster: String, _ key: Int
+            _ letter: [UInt8], _ purpose: KeyringEnvelope.Purpose, _ cluster: String, _ key: Int
         )
             -> [UInt8]?
         {
-            KeyringLetter.open(letter, purpose, cluster: cluster, cipher: Self.cipher(key))
+            KeyringEnvelope.decrypt(letter, purpose, cluster: cluster, cipher: Self.cipher(key))
                 .map(Array.init)
         }
-        #expect(KeyringLetter.key(of: letter) == Self.keys[0].id)
+        #expect(KeyringEnvelope.key(of: letter) == Self.keys[0].id)
         #expect(open(letter, .change, "vines", 0) == content)
         #expect(open(letter, .ring, "vines", 0) == nil)
         #expect(open(letter, .change, "vine", 0) == nil)
@@ -165,7 +167,8 @@ struct KeyringLetterTests {
             #expect(open(Array(letter[..<end]), .change, "vines", 0) == nil)
         }
         #expect(
-            KeyringLetter.key(of: [UInt8](repeating: 0, count: KeyringLetter.longest + 1)) == nil)
+            KeyringEnvelope.key(of: [UInt8](repeating: 0, count: KeyringEnvelope.maxSize + 1))
+                == nil)
     }
 
     @Test("the new key is nowhere in the letter that brings it")

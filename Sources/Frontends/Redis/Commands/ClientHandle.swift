@@ -14,7 +14,7 @@ struct ClientHandle {
     var id: UInt64 { connection.id }
 
     /// Command statistics, the slow log and monitors, shared by all Redis clients of the node.
-    var log: CommandLog { connection.log }
+    var commandStats: CommandStats { connection.commandStats }
 
     /// Accessed in place, so that queueing a command after MULTI does not copy the queue.
     var state: ClientState {
@@ -22,29 +22,29 @@ struct ClientHandle {
         nonmutating _modify { yield &connection.state }
     }
 
-    var silence: Silence {
-        get { connection.silence }
-        nonmutating set { connection.silence = newValue }
+    var replySuppression: ReplySuppression {
+        get { connection.replySuppression }
+        nonmutating set { connection.replySuppression = newValue }
     }
 
     /// Writes a reply, which is sent after the replies to all earlier commands.
-    func respond(_ output: inout IOBuffer, _ write: (inout IOBuffer) -> Void) {
-        connection.respond(&output, write)
+    func reply(_ output: inout IOBuffer, _ write: (inout IOBuffer) -> Void) {
+        connection.reply(&output, write)
     }
 
     /// Sends the requests of a command to the node, subject to back-pressure.
     func submit(
-        _ command: Asking, _ arguments: RESPArguments, node: inout Node,
+        _ command: PendingCommand, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
-        connection.ask(command, arguments, node: &node, output: output)
+        connection.submit(command, arguments, node: &node, output: output)
     }
 
     /// Reserves the next position in the reply order. The handler must send exactly one request
     /// with the returned ID; `size` is the number of bytes that the request holds meanwhile.
-    func reserveReply(_ form: RESPForm, size: Int = 0) -> RequestID {
-        let request = RequestID(session: id, number: connection.queue.next)
-        connection.queue.append(form, connection.state.version, size: size)
+    func reserveReply(_ format: ReplyFormat, size: Int = 0) -> RequestID {
+        let request = RequestID(session: id, number: connection.queue.nextNumber)
+        connection.queue.append(format, connection.state.version, size: size)
         return request
     }
 
@@ -55,12 +55,12 @@ struct ClientHandle {
     }
 
     /// Closes the connection once the pending replies are sent.
-    func close() { connection.isOver = true }
+    func close() { connection.isClosing = true }
 
     /// Replies to the HELP subcommand of `command` with pairs of syntax and description.
-    func respondWithHelp(_ command: String, _ lines: [(String, String)], _ output: inout IOBuffer) {
+    func replyWithHelp(_ command: String, _ lines: [(String, String)], _ output: inout IOBuffer) {
         let lines = lines + [("HELP", "Print this help.")]
-        respond(&output) {
+        reply(&output) {
             $0.appendArrayHeader(lines.count * 2 + 1)
             $0.appendSimpleString("\(command) <subcommand> [<arg> ...]. Subcommands are:")
             for (name, text) in lines {
@@ -71,10 +71,10 @@ struct ClientHandle {
     }
 
     /// Replies with the error for an unknown subcommand or a wrong number of arguments.
-    func rejectSubcommand(_ command: String, _ word: String, _ output: inout IOBuffer) {
-        respond(&output) {
+    func rejectSubcommand(_ command: String, _ subcommand: String, _ output: inout IOBuffer) {
+        reply(&output) {
             $0.appendError(
-                "ERR unknown subcommand or wrong number of arguments for '\(word)'."
+                "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
                     + " Try \(command) HELP.")
         }
     }

@@ -7,78 +7,95 @@ enum ClientSubcommands {
     static func run(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        switch (word, arguments.count) {
-        case ("ID", 2): client.respond(&output) { $0.appendInteger(Int64(clamping: client.id)) }
+        let subcommand = String(argument: arguments[1]).uppercased()
+        switch (subcommand, arguments.count) {
+        case ("ID", 2): client.reply(&output) { $0.appendInteger(Int64(clamping: client.id)) }
         case ("GETNAME", 2):
-            client.respond(&output) {
+            client.reply(&output) {
                 client.state.name.isEmpty
                     ? $0.appendNull(client.state.version) : $0.appendBulk(client.state.name)
             }
         case ("SETNAME", 3):
             let name = String(argument: arguments[2])
-            guard ClientState.isName(name) else {
-                return client.respond(&output) {
-                    $0.appendError(ErrorReply.badName("Client names"))
+            guard ClientState.isValidName(name) else {
+                return client.reply(&output) {
+                    $0.appendError(ErrorReply.invalidName("Client names"))
                 }
             }
             client.state.name = name
-            client.respond(&output) { $0.appendOK() }
+            client.reply(&output) { $0.appendOK() }
         case ("SETINFO", 4): setInfo(client, arguments, &output)
         case ("INFO", 2): list(client, ClientFilter(ids: [client.id]), &node)
         case ("LIST", 2...):
             do throws(RESPArgumentError) {
                 list(client, try ClientFilter(arguments), &node)
             } catch {
-                client.respond(&output) { $0.appendError(error.text) }
+                client.reply(&output) { $0.appendError(error.text) }
             }
         case ("KILL", 3...): kill(client, arguments, &node, &output)
         case ("GETREDIR", 2):
-            let target = node.publishing.subscriptions.trackers[client.id]
-            client.respond(&output) {
+            let target = node.pubSub.subscriptions.trackingClients[client.id]
+            client.reply(&output) {
                 $0.appendInteger(target.map { $0 == client.id ? 0 : Int64(clamping: $0) } ?? -1)
             }
-        case ("TRACKING", 3...): track(client, arguments, node: &node, &output)
-        case ("TRACKINGINFO", 2): tellTracking(client, node, &output)
+        case ("TRACKING", 3...): setTracking(client, arguments, node: &node, &output)
+        case ("TRACKINGINFO", 2): trackingInfo(client, node, &output)
         case ("REPLY", 3):
-            chooseReplies(client, String(argument: arguments[2]).uppercased(), &output)
+            setReplyMode(client, String(argument: arguments[2]).uppercased(), &output)
         case ("UNBLOCK", 3...4):
-            let how = arguments.count == 4 ? String(argument: arguments[3]).uppercased() : "TIMEOUT"
+            let reason =
+                arguments.count == 4 ? String(argument: arguments[3]).uppercased() : "TIMEOUT"
             guard let target = UInt64(String(argument: arguments[2])),
-                ["TIMEOUT", "ERROR"].contains(how)
-            else { return client.respond(&output) { $0.appendError("ERR syntax error") } }
-            let isDone = node.unblock(target, withError: how == "ERROR")
-            client.respond(&output) { $0.appendInteger(isDone ? 1 : 0) }
-        case ("CACHING", 3): client.respond(&output) { $0.appendOK() }
+                ["TIMEOUT", "ERROR"].contains(reason)
+            else { return client.reply(&output) { $0.appendError("ERR syntax error") } }
+            let wasUnblocked = node.unblock(target, withError: reason == "ERROR")
+            client.reply(&output) { $0.appendInteger(wasUnblocked ? 1 : 0) }
+        case ("CACHING", 3): client.reply(&output) { $0.appendOK() }
         case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...):
-            client.respond(&output) { $0.appendOK() }
+            client.reply(&output) { $0.appendOK() }
         case ("HELP", 2):
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "CLIENT",
                 [
-                    ("GETNAME", "Return the name of the current connection."), ("ID", "Return the ID of the current connection."),
-                    ("GETREDIR", "Return the ID of the client that receives this connection's"
-                        + " invalidation messages: 0 if not redirected, -1 if tracking is"
-                        + " off."),
-                    ("INFO", "Return information about the current connection, in the format"
-                        + " of CLIENT LIST."),
+                    ("GETNAME", "Return the name of the current connection."),
+                    ("ID", "Return the ID of the current connection."),
+                    (
+                        "GETREDIR",
+                        "Return the ID of the client that receives this connection's"
+                            + " invalidation messages: 0 if not redirected, -1 if tracking is"
+                            + " off."
+                    ),
+                    (
+                        "INFO",
+                        "Return information about the current connection, in the format"
+                            + " of CLIENT LIST."
+                    ),
                     (
                         "KILL <ip:port> | ID <id> | ADDR <ip:port> | TYPE <type> | SKIPME <yes|no>",
                         "Close the connections that match the address or filters."
                     ),
-                    ("LIST [TYPE <type>] [ID <id> [<id> ...]]", "Return information about the Redis clients connected to this node."),
+                    (
+                        "LIST [TYPE <type>] [ID <id> [<id> ...]]",
+                        "Return information about the Redis clients connected to this node."
+                    ),
                     (
                         "REPLY <ON|OFF|SKIP>",
                         "Turn replies on or off. SKIP suppresses the reply to the next command."
                     ),
-                    ("SETINFO <LIB-NAME|LIB-VER> <value>", "Set the name or version of the client library."),
+                    (
+                        "SETINFO <LIB-NAME|LIB-VER> <value>",
+                        "Set the name or version of the client library."
+                    ),
                     ("SETNAME <name>", "Set the name of the current connection."),
                     (
                         "TRACKING (ON|OFF) [REDIRECT <id>]",
                         "Control client-side caching. The client's entire cache is"
                             + " invalidated five times per second."
                     ),
-                    ("TRACKINGINFO", "Return the client-side caching settings of the current connection."),
+                    (
+                        "TRACKINGINFO",
+                        "Return the client-side caching settings of the current connection."
+                    ),
                     (
                         "UNBLOCK <id> [TIMEOUT|ERROR]",
                         "Unblock a client of this node that is blocked in a command such"
@@ -86,34 +103,34 @@ enum ClientSubcommands {
                     ),
                 ], &output)
         default:
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for '\(word)'."
+                    "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
                         + " Try CLIENT HELP.")
             }
         }
     }
 
-    private static func chooseReplies(
-        _ client: ClientHandle, _ word: String, _ output: inout IOBuffer
+    private static func setReplyMode(
+        _ client: ClientHandle, _ mode: String, _ output: inout IOBuffer
     ) {
-        switch word {
-        case "OFF": client.silence = .allCommands
+        switch mode {
+        case "OFF": client.replySuppression = .allCommands
         case "SKIP":
-            if case .allCommands = client.silence { return }
-            client.silence = .nextCommand(isNew: true)
+            if case .allCommands = client.replySuppression { return }
+            client.replySuppression = .nextCommand(isNew: true)
         case "ON":
-            client.silence = .none
-            client.respond(&output) { $0.appendOK() }
-        default: client.respond(&output) { $0.appendError("ERR syntax error") }
+            client.replySuppression = .none
+            client.reply(&output) { $0.appendOK() }
+        default: client.reply(&output) { $0.appendError("ERR syntax error") }
         }
     }
 
-    private static func tellTracking(
+    private static func trackingInfo(
         _ client: ClientHandle, _ node: borrowing Node, _ output: inout IOBuffer
     ) {
-        let target = node.publishing.subscriptions.trackers[client.id]
-        client.respond(&output) {
+        let target = node.pubSub.subscriptions.trackingClients[client.id]
+        client.reply(&output) {
             $0.appendMapHeader(3, client.state.version)
             $0.appendBulk("flags")
             $0.appendSetHeader(1, client.state.version)
@@ -127,29 +144,29 @@ enum ClientSubcommands {
 
     /// Implements CLIENT TRACKING. Options that select keys or prefixes are ignored, because every
     /// invalidation message covers all keys.
-    private static func track(
+    private static func setTracking(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
         _ output: inout IOBuffer
     ) {
-        let words = arguments.map { String(argument: $0).uppercased() }
-        guard words[2] == "ON" || words[2] == "OFF" else {
-            return client.respond(&output) { $0.appendError("ERR syntax error") }
+        let options = arguments.map { String(argument: $0).uppercased() }
+        guard options[2] == "ON" || options[2] == "OFF" else {
+            return client.reply(&output) { $0.appendError("ERR syntax error") }
         }
         var target = client.id
-        if let place = words.firstIndex(of: "REDIRECT") {
-            guard place + 1 < words.count, let other = UInt64(words[place + 1]) else {
-                return client.respond(&output) { $0.appendError("ERR syntax error") }
+        if let position = options.firstIndex(of: "REDIRECT") {
+            guard position + 1 < options.count, let other = UInt64(options[position + 1]) else {
+                return client.reply(&output) { $0.appendError("ERR syntax error") }
             }
             target = other
-        } else if client.state.version == .two, words[2] == "ON" {
-            return client.respond(&output) {
+        } else if client.state.version == .two, options[2] == "ON" {
+            return client.reply(&output) {
                 $0.appendError(
                     "ERR CLIENT TRACKING ON without REDIRECT requires RESP3; send HELLO 3 first")
             }
         }
-        node.publishing.subscriptions.trackers[client.id] = words[2] == "ON" ? target : nil
-        client.state.isTracking = words[2] == "ON" && target == client.id
-        client.respond(&output) { $0.appendOK() }
+        node.pubSub.subscriptions.trackingClients[client.id] = options[2] == "ON" ? target : nil
+        client.state.isTracking = options[2] == "ON" && target == client.id
+        client.reply(&output) { $0.appendOK() }
     }
 
     private static func setInfo(
@@ -157,25 +174,25 @@ enum ClientSubcommands {
     ) {
         let attribute = String(argument: arguments[2])
         let value = String(argument: arguments[3])
-        guard ClientState.isName(value) else {
-            return client.respond(&output) { $0.appendError(ErrorReply.badName(attribute)) }
+        guard ClientState.isValidName(value) else {
+            return client.reply(&output) { $0.appendError(ErrorReply.invalidName(attribute)) }
         }
         switch attribute.uppercased() {
         case "LIB-NAME": client.state.library.name = value
         case "LIB-VER": client.state.library.version = value
         default:
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR Unrecognized option '\(attribute)'")
             }
         }
-        client.respond(&output) { $0.appendOK() }
+        client.reply(&output) { $0.appendOK() }
     }
 
     /// Implements CLIENT LIST and CLIENT INFO through an effect, because only the runtime knows the
     /// other connections.
     private static func list(_ client: ClientHandle, _ filter: ClientFilter, _ node: inout Node) {
-        let number = client.reserveReply(.clients)
-        node.context.effects.append(.clients(filter, number))
+        let number = client.reserveReply(.clientList)
+        node.context.effects.append(.listClients(filter, number))
     }
 
     /// Implements CLIENT KILL. The `ip:port` form replies OK; the filter form replies with the
@@ -191,10 +208,10 @@ enum ClientSubcommands {
             } else {
                 filter = try ClientFilter(killing: arguments, by: client.id)
             }
-            let number = client.reserveReply(arguments.count == 3 ? .killed : .operation)
+            let number = client.reserveReply(arguments.count == 3 ? .clientKill : .commandReply)
             node.context.effects.append(.disconnect(filter, number))
         } catch {
-            client.respond(&output) { $0.appendError(error.text) }
+            client.reply(&output) { $0.appendError(error.text) }
         }
     }
 }
@@ -202,10 +219,10 @@ enum ClientSubcommands {
 extension ClientFilter {
     /// Parses the filters of CLIENT KILL. The requesting client is excluded unless SKIPME is `no`.
     init(
-        killing arguments: RESPArguments, by asker: UInt64
+        killing arguments: RESPArguments, by requester: UInt64
     ) throws(RESPArgumentError) {
         self.init(ids: nil)
-        except = asker
+        except = requester
         guard arguments.count % 2 == 0 else { throw .syntax }
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let value = String(decoding: arguments[index + 1].prefix(64), as: UTF8.self)
@@ -217,7 +234,7 @@ extension ClientFilter {
                 ids = [id]
             case "ADDR": address = value
             case "TYPE": isNormal = value.lowercased() == "normal"
-            case "SKIPME": except = value.lowercased() == "no" ? nil : asker
+            case "SKIPME": except = value.lowercased() == "no" ? nil : requester
             default: throw .syntax
             }
         }

@@ -6,7 +6,7 @@ import GrepvineTransport
 
 /// Commands that Redis Cluster clients use for routing, and the redirections that they receive.
 enum ClusterCommands {
-    static let rows: [RESPCommandSpec] = [
+    static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "cluster", -2, "cluster",
             "Reports the cluster's nodes and hash slots. See CLUSTER HELP."
@@ -14,24 +14,29 @@ enum ClusterCommands {
     ]
 
     /// Connection modes of Redis Cluster, which have no effect here.
-    static let modeRows: [RESPCommandSpec] = [
+    static let modeSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "readonly", 1, "cluster", "Has no effect, because every replica serves reads.", changesNothing),
+            "readonly", 1, "cluster", "Has no effect, because every replica serves reads.", noOp),
         RESPCommandSpec(
-            "readwrite", 1, "cluster", "Has no effect, because every replica serves reads and writes.", changesNothing),
-        RESPCommandSpec("asking", 1, "cluster", "Has no effect; accepted for compatibility with Redis Cluster clients.", changesNothing),
+            "readwrite", 1, "cluster",
+            "Has no effect, because every replica serves reads and writes.", noOp),
+        RESPCommandSpec(
+            "asking", 1, "cluster",
+            "Has no effect; accepted for compatibility with Redis Cluster clients.", noOp),
     ]
 
     /// Commands that Redis does not have.
-    static let extensionRows: [RESPCommandSpec] = [
-        RESPCommandSpec("explain", 2, "grepvine", "Returns the slot, partition, owners and route of a key.") {
+    static let extensionSpecs: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "explain", 2, "grepvine", "Returns the slot, partition, owners and route of a key."
+        ) {
             $0.submit(
-                Asking(.explanation, .explanation, parts: 1), $1, node: &$2, output: $3)
+                PendingCommand(.explain, .explanation, requestCount: 1), $1, node: &$2, output: $3)
         }
     ]
 
-    private static let changesNothing: RESPCommandSpec.Action = { client, _, _, output in
-        client.respond(&output) { $0.appendOK() }
+    private static let noOp: RESPCommandSpec.Handler = { client, _, _, output in
+        client.reply(&output) { $0.appendOK() }
     }
 
     /// Returns the error that redirects a command in cluster mode: MOVED if this node does not own
@@ -53,67 +58,80 @@ enum ClusterCommands {
                 topology.member($0)
             })
         else { return nil }
-        let face = node.context.face(of: owner)
-        return "MOVED \(slot.number) \(face.address.host):\(face.respPort)"
+        let endpoint = node.context.endpoint(of: owner)
+        return "MOVED \(slot.number) \(endpoint.address.host):\(endpoint.respPort)"
     }
 
     private static func cluster(
         _ client: ClientHandle, _ arguments: RESPArguments, node: borrowing Node,
         output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        switch (word, arguments.count) {
+        let subcommand = String(argument: arguments[1]).uppercased()
+        switch (subcommand, arguments.count) {
         case ("KEYSLOT", 3):
-            client.respond(&output) { $0.appendInteger(Int(Slot(of: arguments[2].bytes).number)) }
+            client.reply(&output) { $0.appendInteger(Int(Slot(of: arguments[2].bytes).number)) }
         case ("COUNTKEYSINSLOT", 3), ("GETKEYSINSLOT", 4):
             guard let number = UInt16(String(argument: arguments[2])), number < Slot.count else {
-                return client.respond(&output) { $0.appendError("ERR Invalid slot") }
+                return client.reply(&output) { $0.appendError("ERR Invalid slot") }
             }
             let limit = arguments.count == 4 ? Int(String(argument: arguments[3])) : .max
             guard let limit, limit >= 0 else {
-                return client.respond(&output) { $0.appendError("ERR Invalid number of keys") }
+                return client.reply(&output) { $0.appendError("ERR Invalid number of keys") }
             }
             let keys = Self.keys(in: Slot(number: number), limit: limit, node)
-            client.respond(&output) {
+            client.reply(&output) {
                 guard arguments.count == 4 else { return $0.appendInteger(keys.count) }
                 $0.appendArrayHeader(keys.count)
                 for key in keys { $0.appendBulk(key) }
             }
         case ("MYID", 2):
             let id = node.id.redisID
-            client.respond(&output) { $0.appendBulk(id) }
+            client.reply(&output) { $0.appendBulk(id) }
         case ("INFO", 2):
-            let report = NodeReport.clusterInfo(node)
-            client.respond(&output) { $0.appendVerbatim(report, client.state.version) }
+            let report = InfoReport.clusterInfo(node)
+            client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("NODES", 2):
-            let report = NodeReport.clusterNodes(node)
-            client.respond(&output) { $0.appendVerbatim(report, client.state.version) }
+            let report = InfoReport.clusterNodes(node)
+            client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("SLOTS", 2):
-            let view = ClusterView(node)
+            let view = RedisClusterView(node)
             let members = node.context.topology?.members ?? []
-            client.respond(&output) { append(client, slotsOf: view, members, &$0) }
+            client.reply(&output) { append(client, slotsOf: view, members, &$0) }
         case ("SHARDS", 2):
-            let view = ClusterView(node)
+            let view = RedisClusterView(node)
             let members = node.context.topology?.members ?? []
-            client.respond(&output) { append(client, shardsOf: view, members, &$0) }
-        case ("REPLICAS", 3), ("SLAVES", 3): client.respond(&output) { $0.appendArrayHeader(0) }
+            client.reply(&output) { append(client, shardsOf: view, members, &$0) }
+        case ("REPLICAS", 3), ("SLAVES", 3): client.reply(&output) { $0.appendArrayHeader(0) }
         case ("HELP", 2):
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "CLUSTER",
                 [
-                    ("COUNTKEYSINSLOT <slot>", "Return the number of keys that this node stores in <slot>."),
-                    ("GETKEYSINSLOT <slot> <count>", "Return up to <count> keys that this node stores in <slot>."),
+                    (
+                        "COUNTKEYSINSLOT <slot>",
+                        "Return the number of keys that this node stores in <slot>."
+                    ),
+                    (
+                        "GETKEYSINSLOT <slot> <count>",
+                        "Return up to <count> keys that this node stores in <slot>."
+                    ),
                     ("INFO", "Return the state of the cluster and how many slots are served."),
-                    ("KEYSLOT <key>", "Return the hash slot of <key>."), ("MYID", "Return the ID of this node."),
-                    ("NODES", "Return the cluster's nodes and the slots that each is the master of."),
-                    ("REPLICAS <node-id>", "Return an empty list, because every node is reported as a master."),
+                    ("KEYSLOT <key>", "Return the hash slot of <key>."),
+                    ("MYID", "Return the ID of this node."),
+                    (
+                        "NODES",
+                        "Return the cluster's nodes and the slots that each is the master of."
+                    ),
+                    (
+                        "REPLICAS <node-id>",
+                        "Return an empty list, because every node is reported as a master."
+                    ),
                     ("SHARDS", "Return each master and its slot ranges."),
                     ("SLOTS", "Return each slot range and its master."),
                 ], &output)
         default:
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for '\(word)'."
+                    "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
                         + " Try CLUSTER HELP.")
             }
         }
@@ -135,7 +153,7 @@ enum ClusterCommands {
     }
 
     private static func append(
-        _ client: ClientHandle, slotsOf view: ClusterView, _ members: [Member],
+        _ client: ClientHandle, slotsOf view: RedisClusterView, _ members: [Member],
         _ output: inout IOBuffer
     ) {
         let served = view.ranges.filter { $0.master != nil }
@@ -146,8 +164,8 @@ enum ClusterCommands {
             output.appendInteger(Int(range.first.number))
             output.appendInteger(Int(range.last.number))
             output.appendArrayHeader(4)
-            output.appendBulk(view.faces[master].address.host)
-            output.appendInteger(Int(view.faces[master].respPort))
+            output.appendBulk(view.endpoints[master].address.host)
+            output.appendInteger(Int(view.endpoints[master].respPort))
             output.appendBulk(members[master].id.redisID)
             output.appendArrayHeader(0)
         }
@@ -155,12 +173,12 @@ enum ClusterCommands {
 
     /// Writes the reply to CLUSTER SHARDS, with one shard per reachable member.
     private static func append(
-        _ client: ClientHandle, shardsOf view: ClusterView, _ members: [Member],
+        _ client: ClientHandle, shardsOf view: RedisClusterView, _ members: [Member],
         _ output: inout IOBuffer
     ) {
-        let present = members.indices.filter { view.faces[$0].availability != .away }
-        output.appendArrayHeader(present.count)
-        for index in present {
+        let reachable = members.indices.filter { view.endpoints[$0].availability != .unavailable }
+        output.appendArrayHeader(reachable.count)
+        for index in reachable {
             let ranges = view.ranges(of: index)
             output.appendMapHeader(2, client.state.version)
             output.appendBulk("slots")
@@ -175,8 +193,8 @@ enum ClusterCommands {
             output.appendBulk("id")
             output.appendBulk(members[index].id.redisID)
             output.appendBulk("port")
-            output.appendInteger(Int(view.faces[index].respPort))
-            let host = view.faces[index].address.host
+            output.appendInteger(Int(view.endpoints[index].respPort))
+            let host = view.endpoints[index].address.host
             for (name, value) in [("ip", host), ("endpoint", host), ("role", "master")] {
                 output.appendBulk(name)
                 output.appendBulk(value)

@@ -6,25 +6,34 @@ import GrepvineTransport
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
     static func run(_ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer) {
-        let word = arguments.count > 1 ? String(argument: arguments[1]).uppercased() : ""
+        let subcommand = arguments.count > 1 ? String(argument: arguments[1]).uppercased() : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }
-        switch word {
-        case "": client.respond(&output) { append(client, RESPCommandSpec.table, &$0) }
-        case "COUNT": client.respond(&output) { $0.appendInteger(RESPCommandSpec.table.count) }
+        switch subcommand {
+        case "": client.reply(&output) { append(client, RESPCommandSpec.table, &$0) }
+        case "COUNT": client.reply(&output) { $0.appendInteger(RESPCommandSpec.table.count) }
         case "INFO":
-            client.respond(&output) {
+            client.reply(&output) {
                 append(client, named.isEmpty ? RESPCommandSpec.table : named, &$0)
             }
         case "LIST": list(client, arguments, &output)
         case "HELP":
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "COMMAND",
                 [
-                    ("(no subcommand)", "Return the arity, flags and key positions of all commands."),
+                    (
+                        "(no subcommand)",
+                        "Return the arity, flags and key positions of all commands."
+                    ),
                     ("COUNT", "Return the number of commands."),
-                    ("DOCS [<command> ...]", "Return the summary and group of the given commands, or of all commands."),
+                    (
+                        "DOCS [<command> ...]",
+                        "Return the summary and group of the given commands, or of all commands."
+                    ),
                     ("GETKEYS <full-command>", "Return the keys that a full command accesses."),
-                    ("INFO [<command> ...]", "Return the arity, flags and key positions of the given commands."),
+                    (
+                        "INFO [<command> ...]",
+                        "Return the arity, flags and key positions of the given commands."
+                    ),
                     (
                         "LIST [FILTERBY <MODULE <name>|ACLCAT <category>|PATTERN <glob>>]",
                         "Return the names of all commands, optionally filtered."
@@ -33,10 +42,10 @@ enum CommandSubcommands {
         case "GETKEYS": keys(client, arguments, &output)
         case "DOCS":
             let specs = named.isEmpty ? RESPCommandSpec.table : named.compactMap { $0 }
-            client.respond(&output) { append(client, documentation: specs, &$0) }
+            client.reply(&output) { append(client, documentation: specs, &$0) }
         default:
-            client.respond(&output) {
-                $0.appendError("ERR unknown subcommand '\(word)'. Try COMMAND HELP.")
+            client.reply(&output) {
+                $0.appendError("ERR unknown subcommand '\(subcommand)'. Try COMMAND HELP.")
             }
         }
     }
@@ -105,7 +114,7 @@ enum CommandSubcommands {
         if arguments.count > 2 {
             guard arguments.count == 5, String(argument: arguments[2]).uppercased() == "FILTERBY"
             else {
-                return client.respond(&output) { $0.appendError(RESPArgumentError.syntax.text) }
+                return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) }
             }
             let value = String(argument: arguments[4]).lowercased()
             switch String(argument: arguments[3]).uppercased() {
@@ -116,10 +125,10 @@ enum CommandSubcommands {
                     RedisGlob.matches(Array(value.utf8)[...], Array($0.name.utf8)[...])
                 }
             default:
-                return client.respond(&output) { $0.appendError(RESPArgumentError.syntax.text) }
+                return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) }
             }
         }
-        client.respond(&output) {
+        client.reply(&output) {
             $0.appendArrayHeader(specs.count)
             for spec in specs { $0.appendBulk(spec.name) }
         }
@@ -129,20 +138,20 @@ enum CommandSubcommands {
     private static func keys(
         _ client: ClientHandle, _ arguments: RESPArguments, _ output: inout IOBuffer
     ) {
-        let words = arguments.dropFirst(2)
-        guard let name = words.first, let spec = RESPCommandSpec.named(name),
-            spec.accepts(arguments: words.count)
+        let argv = arguments.dropFirst(2)
+        guard let name = argv.first, let spec = RESPCommandSpec.named(name),
+            spec.accepts(arguments: argv.count)
         else {
-            return client.respond(&output) { $0.appendError("ERR Invalid command specified") }
+            return client.reply(&output) { $0.appendError("ERR Invalid command specified") }
         }
-        let places = spec.keys.all(in: words.count) { Array(words[words.startIndex + $0]) }
-        let keys = places.map { words[words.startIndex + $0] }
+        let positions = spec.keys.all(in: argv.count) { Array(argv[argv.startIndex + $0]) }
+        let keys = positions.map { argv[argv.startIndex + $0] }
         guard !keys.isEmpty else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR The command has no key arguments")
             }
         }
-        client.respond(&output) {
+        client.reply(&output) {
             $0.appendArrayHeader(keys.count)
             for key in keys { $0.appendBulk(key) }
         }

@@ -6,11 +6,11 @@ import GrepvineTransport
 /// The subcommands of CONFIG. They expose the settings that Redis tools read, under Redis's names.
 /// Only a few can be changed at run time.
 enum ConfigSubcommands {
-    private static let changeable = [
+    private static let mutableSettings = [
         "slowlog-log-slower-than", "slowlog-max-len", "latency-monitor-threshold",
     ]
 
-    private static let notifications = "notify-keyspace-events"
+    private static let keyspaceEventsSetting = "notify-keyspace-events"
 
     private static func settings(_ client: ClientHandle, _ node: borrowing Node) -> [(
         name: String, value: String
@@ -19,15 +19,16 @@ enum ConfigSubcommands {
             ("appendonly", "no"), ("bind", ""),
             ("cluster-enabled", node.context.configuration.respMode == .cluster ? "yes" : "no"),
             ("databases", String(Database.count)), ("dir", ""),
-            ("latency-monitor-threshold", String(client.log.limits.spikesFrom)),
+            ("latency-monitor-threshold", String(client.commandStats.settings.latencyThreshold)),
             ("maxclients", String(node.context.metrics.process.clientLimit)),
-            ("maxmemory", String(node.context.configuration.limits.memory ?? 0)),
+            ("maxmemory", String(node.context.configuration.limits.maxMemory ?? 0)),
             ("maxmemory-policy", node.context.configuration.limits.eviction.rawValue),
-            (notifications, "AKE"),
+            (keyspaceEventsSetting, "AKE"),
             ("port", String(node.context.configuration.respPort)), ("replica-read-only", "yes"),
             ("requirepass", ""), ("save", ""),
-            ("slowlog-log-slower-than", String(client.log.limits.slowerThan)),
-            ("slowlog-max-len", String(client.log.limits.mostSlow)), ("tcp-keepalive", "0"),
+            ("slowlog-log-slower-than", String(client.commandStats.settings.slowlogThreshold)),
+            ("slowlog-max-len", String(client.commandStats.settings.slowlogMaxLength)),
+            ("tcp-keepalive", "0"),
             ("timeout", "0"),
         ]
     }
@@ -35,8 +36,8 @@ enum ConfigSubcommands {
     static func run(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        switch (word, arguments.count) {
+        let subcommand = String(argument: arguments[1]).uppercased()
+        switch (subcommand, arguments.count) {
         case ("GET", 3...):
             let patterns = arguments.dropFirst(2).map {
                 Array(String(argument: $0).lowercased().utf8)
@@ -44,39 +45,42 @@ enum ConfigSubcommands {
             let found = settings(client, node).filter { name, _ in
                 patterns.contains { RedisGlob.matches($0[...], Array(name.utf8)[...]) }
             }
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendMapHeader(found.count, client.state.version)
                 for (name, value) in found {
                     $0.appendBulk(name)
                     $0.appendBulk(value)
                 }
             }
-        case ("SET", 4...) where arguments.count % 2 == 0: change(client, arguments, &node, &output)
+        case ("SET", 4...) where arguments.count % 2 == 0: set(client, arguments, &node, &output)
         case ("RESETSTAT", 2):
-            client.log.forgetUsage(NodeReport.counts(node))
-            client.respond(&output) { $0.appendOK() }
+            client.commandStats.resetUsage(InfoReport.counters(node))
+            client.reply(&output) { $0.appendOK() }
         case ("HELP", 2):
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "CONFIG",
                 [
-                    ("GET <pattern> [<pattern> ...]", "Return the parameters that match the glob-style patterns, with"
-                        + " their values."),
+                    (
+                        "GET <pattern> [<pattern> ...]",
+                        "Return the parameters that match the glob-style patterns, with"
+                            + " their values."
+                    ),
                     ("RESETSTAT", "Reset the statistics reported by INFO."),
                     (
                         "SET <name> <value> [<name> <value> ...]",
-                        "Set parameters. Supported: \(changeable.joined(separator: ", "))."
+                        "Set parameters. Supported: \(mutableSettings.joined(separator: ", "))."
                     ),
                 ], &output)
-        default: client.rejectSubcommand("CONFIG", word, &output)
+        default: client.rejectSubcommand("CONFIG", subcommand, &output)
         }
     }
 
     /// Implements CONFIG SET. If any parameter is rejected, none is changed.
-    private static func change(
+    private static func set(
         _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
         _ output: inout IOBuffer
     ) {
-        var limits = client.log.limits
+        var updated = client.commandStats.settings
         for index in stride(from: 2, to: arguments.count, by: 2) {
             let name = String(argument: arguments[index]).lowercased()
             // Accept any parameter that is set to its current value; applications do this at
@@ -88,21 +92,21 @@ enum ConfigSubcommands {
             }
             // Keyspace notifications are always on for subscribers, so any supported set of event
             // classes is accepted and ignored.
-            if name == notifications,
+            if name == keyspaceEventsSetting,
                 String(argument: arguments[index + 1]).allSatisfy("AKEg$lshzxetd".contains)
             {
                 continue
             }
-            guard name != notifications else {
-                return client.respond(&output) {
+            guard name != keyspaceEventsSetting else {
+                return client.reply(&output) {
                     $0.appendError(
                         "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
                             + " unsupported event class, use only 'AKEg$lshzxetd'")
                 }
             }
-            guard changeable.contains(name) else {
+            guard mutableSettings.contains(name) else {
                 let isKnown = settings(client, node).contains { $0.name == name }
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError(
                         isKnown
                             ? "ERR CONFIG SET failed (possibly related to argument"
@@ -115,19 +119,19 @@ enum ConfigSubcommands {
             guard let value = Int64(String(argument: arguments[index + 1])), value >= -1,
                 value >= 0 || name == "slowlog-log-slower-than"
             else {
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError(
                         "ERR CONFIG SET failed (possibly related to argument '\(name)') -"
                             + " argument couldn't be parsed into an integer, or is negative")
                 }
             }
             switch name {
-            case "slowlog-log-slower-than": limits.slowerThan = value
-            case "slowlog-max-len": limits.mostSlow = Int(min(value, 10_000))
-            default: limits.spikesFrom = value
+            case "slowlog-log-slower-than": updated.slowlogThreshold = value
+            case "slowlog-max-len": updated.slowlogMaxLength = Int(min(value, 10_000))
+            default: updated.latencyThreshold = value
             }
         }
-        client.log.change(limits)
-        client.respond(&output) { $0.appendOK() }
+        client.commandStats.configure(updated)
+        client.reply(&output) { $0.appendOK() }
     }
 }

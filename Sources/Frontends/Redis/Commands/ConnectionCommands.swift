@@ -4,43 +4,57 @@ import GrepvineTransport
 
 /// Commands that inspect or change the connection itself.
 enum ConnectionCommands {
-    static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("ping", -1, "connection", "Returns PONG, or the given message.", traits: .whileListening) {
+    static let specs: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "ping", -1, "connection", "Returns PONG, or the given message.",
+            traits: .allowedWhileSubscribed
+        ) {
             ping($0, $1, output: &$3)
         },
         RESPCommandSpec("echo", 2, "connection", "Returns the given string.") {
             client, arguments, _, output in
-            client.respond(&output) { $0.appendBulk(arguments[1]) }
+            client.reply(&output) { $0.appendBulk(arguments[1]) }
         },
-        RESPCommandSpec("hello", -1, "connection", "Selects RESP2 or RESP3 and returns the server's properties.") {
+        RESPCommandSpec(
+            "hello", -1, "connection", "Selects RESP2 or RESP3 and returns the server's properties."
+        ) {
             hello($0, $1, $2, output: &$3)
         },
-        RESPCommandSpec("auth", -2, "connection", "Accepts the default user with any password. Other users are not supported.", traits: .secret) {
+        RESPCommandSpec(
+            "auth", -2, "connection",
+            "Accepts the default user with any password. Other users are not supported.",
+            traits: .skipMonitor
+        ) {
             auth($0, $1, output: &$3)
         },
-        RESPCommandSpec("client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP.") {
+        RESPCommandSpec(
+            "client", -2, "connection", "Inspects and manages client connections. See CLIENT HELP."
+        ) {
             ClientSubcommands.run($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec("select", 2, "connection", "Selects the database, 0 to 15, for this connection.") {
+        RESPCommandSpec(
+            "select", 2, "connection", "Selects the database, 0 to 15, for this connection."
+        ) {
             select($0, $1, output: &$3)
         },
         RESPCommandSpec(
             "reset", 1, "connection", "Resets the connection to its initial state.",
-            traits: [.immediate, .whileListening]
+            traits: [.notQueued, .allowedWhileSubscribed]
         ) { client, _, node, output in reset(client, node: &node, output: &output) },
         RESPCommandSpec(
             "quit", -1, "connection", "Closes the connection.",
-            traits: [.immediate, .whileListening]
+            traits: [.notQueued, .allowedWhileSubscribed]
         ) { client, _, _, output in
-            client.respond(&output) { $0.appendOK() }
+            client.reply(&output) { $0.appendOK() }
             client.close()
         },
     ]
 
     /// Commands that Redis does not have.
-    static let extensionRows: [RESPCommandSpec] = [
+    static let extensionSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "consistency", -1, "grepvine", "Returns or sets the connection's consistency level: ONE, QUORUM or ALL."
+            "consistency", -1, "grepvine",
+            "Returns or sets the connection's consistency level: ONE, QUORUM or ALL."
         ) { consistency($0, $1, $2, output: &$3) }
     ]
 
@@ -50,7 +64,7 @@ enum ConnectionCommands {
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         let isDefault = arguments.count == 3 && String(argument: arguments[1]) == "default"
-        client.respond(&output) {
+        client.reply(&output) {
             if isDefault {
                 $0.appendOK()
             } else {
@@ -63,23 +77,23 @@ enum ConnectionCommands {
 
     private static func reset(_ client: ClientHandle, node: inout Node, output: inout IOBuffer) {
         client.state = ClientState(library: client.state.library)
-        node.publishing.subscriptions.removeAll(of: client.id)
-        client.log.monitor(client.id, isOn: false)
-        client.silence = .none
-        client.respond(&output) { $0.appendSimpleString("RESET") }
+        node.pubSub.subscriptions.removeAll(of: client.id)
+        client.commandStats.monitor(client.id, isOn: false)
+        client.replySuppression = .none
+        client.reply(&output) { $0.appendSimpleString("RESET") }
     }
 
     private static func ping(
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
-        if client.state.isListening, client.state.version == .two, arguments.count < 3 {
-            return client.respond(&output) {
+        if client.state.isSubscribed, client.state.version == .two, arguments.count < 3 {
+            return client.reply(&output) {
                 $0.appendArrayHeader(2)
                 $0.appendBulk("pong")
                 if arguments.count == 2 { $0.appendBulk(arguments[1]) } else { $0.appendBulk("") }
             }
         }
-        client.respond(&output) {
+        client.reply(&output) {
             switch arguments.count {
             case 1: $0.appendPong()
             case 2: $0.appendBulk(arguments[1])
@@ -95,13 +109,13 @@ enum ConnectionCommands {
         var chosen = client.state.version
         if arguments.count > 1 {
             guard let number = UInt8(String(argument: arguments[1])),
-                let asked = RESPVersion(rawValue: number)
+                let requested = RESPVersion(rawValue: number)
             else {
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError("NOPROTO unsupported protocol version")
                 }
             }
-            chosen = asked
+            chosen = requested
         }
         var index = 2
         var name = client.state.name
@@ -109,9 +123,9 @@ enum ConnectionCommands {
             switch String(argument: arguments[index]).uppercased() {
             case "SETNAME" where index + 1 < arguments.count:
                 name = String(argument: arguments[index + 1])
-                guard ClientState.isName(name) else {
-                    return client.respond(&output) {
-                        $0.appendError(ErrorReply.badName("Client names"))
+                guard ClientState.isValidName(name) else {
+                    return client.reply(&output) {
+                        $0.appendError(ErrorReply.invalidName("Client names"))
                     }
                 }
                 index += 2
@@ -120,12 +134,12 @@ enum ConnectionCommands {
                 && String(argument: arguments[index + 1]) == "default":
                 index += 3
             case "AUTH" where index + 2 < arguments.count:
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError(
                         "WRONGPASS invalid username-password pair or user is disabled.")
                 }
             default:
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError(
                         "ERR Syntax error in HELLO option '\(String(argument: arguments[index]))'")
                 }
@@ -133,12 +147,14 @@ enum ConnectionCommands {
         }
         (client.state.version, client.state.name) = (chosen, name)
         let isCluster = node.context.configuration.respMode == .cluster
-        client.respond(&output) { greet(client, isCluster: isCluster, &$0) }
+        client.reply(&output) { appendHelloReply(client, isCluster: isCluster, &$0) }
     }
 
-    private static func greet(_ client: ClientHandle, isCluster: Bool, _ output: inout IOBuffer) {
+    private static func appendHelloReply(
+        _ client: ClientHandle, isCluster: Bool, _ output: inout IOBuffer
+    ) {
         output.appendMapHeader(7, client.state.version)
-        let fields = [("server", "redis"), ("version", ServerIdentity.redisVersion)]
+        let fields = [("server", "redis"), ("version", ServerVersion.redisVersion)]
         for (name, value) in fields {
             output.appendBulk(name)
             output.appendBulk(value)
@@ -159,15 +175,15 @@ enum ConnectionCommands {
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         guard let number = Int(String(argument: arguments[1])) else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR value is not an integer or out of range")
             }
         }
         guard (0..<Database.count).contains(number) else {
-            return client.respond(&output) { $0.appendError("ERR DB index is out of range") }
+            return client.reply(&output) { $0.appendError("ERR DB index is out of range") }
         }
         client.state.database = number
-        client.respond(&output) { $0.appendOK() }
+        client.reply(&output) { $0.appendOK() }
     }
 
     /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
@@ -179,7 +195,7 @@ enum ConnectionCommands {
         if arguments.count == 1 {
             let read = client.state.readLevel ?? node.context.configuration.readConsistency
             let write = client.state.writeLevel ?? node.context.configuration.writeConsistency
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendMapHeader(2, client.state.version)
                 $0.appendBulk("read")
                 $0.appendBulk(read.rawValue)
@@ -191,12 +207,12 @@ enum ConnectionCommands {
         guard arguments.count <= 3, let level = Consistency(String(argument: arguments.last!)),
             ["READ", "WRITE", "BOTH"].contains(target)
         else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR syntax error, expected CONSISTENCY [READ|WRITE] ONE|QUORUM|ALL")
             }
         }
         if target != "WRITE" { client.state.readLevel = level }
         if target != "READ" { client.state.writeLevel = level }
-        client.respond(&output) { $0.appendOK() }
+        client.reply(&output) { $0.appendOK() }
     }
 }

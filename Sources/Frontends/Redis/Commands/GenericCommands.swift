@@ -5,22 +5,24 @@ import GrepvineTransport
 
 /// Commands for keys of any type: existence, deletion and expiry.
 enum GenericCommands {
-    static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("touch", -2, "generic", "Returns how many of the given keys exist.", keys: KeyPlaces((1, -1, 1)))
-        {
-            DataCommands.read($0, .existing, $1, node: &$2, output: $3)
+    static let specs: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "touch", -2, "generic", "Returns how many of the given keys exist.",
+            keys: KeySpec((1, -1, 1))
+        ) {
+            DataCommands.read($0, .existingCount, $1, node: &$2, output: $3)
         }
     ]
 
     /// Handlers that avoid a Paxos round for commands that `AtomicCommand.commands` declares.
-    static let shortcuts: [String: RESPCommandSpec.Action] = [
-        "exists": { DataCommands.read($0, .existing, $1, node: &$2, output: $3) },
+    static let directHandlers: [String: RESPCommandSpec.Handler] = [
+        "exists": { DataCommands.read($0, .existingCount, $1, node: &$2, output: $3) },
         "type": { DataCommands.read($0, .type, $1, node: &$2, output: $3) },
         "ttl": {
-            DataCommands.read($0, .remaining(milliseconds: false), $1, node: &$2, output: $3)
+            DataCommands.read($0, .ttl(milliseconds: false), $1, node: &$2, output: $3)
         },
         "pttl": {
-            DataCommands.read($0, .remaining(milliseconds: true), $1, node: &$2, output: $3)
+            DataCommands.read($0, .ttl(milliseconds: true), $1, node: &$2, output: $3)
         },
         "expiretime": {
             DataCommands.read($0, .expiryTime(milliseconds: false), $1, node: &$2, output: $3)
@@ -32,8 +34,8 @@ enum GenericCommands {
         "unlink": { delete($0, $1, node: &$2, output: $3) },
         "expire": { expire($0, .seconds, $1, node: &$2, output: &$3) },
         "pexpire": { expire($0, .milliseconds, $1, node: &$2, output: &$3) },
-        "expireat": { expire($0, .timeInSeconds, $1, node: &$2, output: &$3) },
-        "pexpireat": { expire($0, .timeInMilliseconds, $1, node: &$2, output: &$3) },
+        "expireat": { expire($0, .unixSeconds, $1, node: &$2, output: &$3) },
+        "pexpireat": { expire($0, .unixMilliseconds, $1, node: &$2, output: &$3) },
         "persist": { persist($0, $1, node: &$2, output: $3) },
     ]
 
@@ -42,32 +44,35 @@ enum GenericCommands {
         output: borrowing IOBuffer
     ) {
         client.submit(
-            Asking(.deletion, .existing, parts: arguments.count - 1), arguments, node: &node,
+            PendingCommand(.delete, .existingCount, requestCount: arguments.count - 1), arguments,
+            node: &node,
             output: output)
     }
 
     /// Implements EXPIRE and its variants. At consistency level ONE the expiry is an ordinary
     /// write; at other levels it is an atomic command.
     private static func expire(
-        _ client: ClientHandle, _ form: ExpiryForm, _ arguments: RESPArguments, node: inout Node,
+        _ client: ClientHandle, _ format: ExpiryFormat, _ arguments: RESPArguments,
+        node: inout Node,
         output: inout IOBuffer
     ) {
         guard client.state.writeLevel == .one else {
-            return DataCommands.operate(
+            return DataCommands.execute(
                 client, arguments, isWrite: true, node: &node, output: output)
         }
         guard arguments.count == 3 else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR Unsupported option \(String(argument: arguments[3]))")
             }
         }
-        guard let time = form.time(arguments[2], now: node.now.wall) else {
-            return client.respond(&output) {
+        guard let time = format.time(arguments[2], now: node.now.wall) else {
+            return client.reply(&output) {
                 $0.appendError(RESPArgumentError.notInteger.text + "; nothing was written")
             }
         }
         client.submit(
-            Asking(.expiry(.at(time)), .existing, parts: 1), arguments, node: &node, output: output)
+            PendingCommand(.expire(.at(time)), .existingCount, requestCount: 1), arguments,
+            node: &node, output: output)
     }
 
     private static func persist(
@@ -75,10 +80,11 @@ enum GenericCommands {
         output: borrowing IOBuffer
     ) {
         guard client.state.writeLevel == .one else {
-            return DataCommands.operate(
+            return DataCommands.execute(
                 client, arguments, isWrite: true, node: &node, output: output)
         }
         client.submit(
-            Asking(.expiry(.never), .persisted, parts: 1), arguments, node: &node, output: output)
+            PendingCommand(.expire(.never), .persisted, requestCount: 1), arguments, node: &node,
+            output: output)
     }
 }

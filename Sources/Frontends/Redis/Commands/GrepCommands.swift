@@ -5,7 +5,7 @@ import GrepvineTransport
 /// Implements `GREP pattern [option …]`. The reply holds the hits, then a summary that says whether
 /// they are complete.
 enum GrepCommands {
-    static let rows: [RESPCommandSpec] = [
+    static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "grep", -2, "grepvine",
             "Returns the lines that match a pattern across all values in the cluster, and"
@@ -18,20 +18,20 @@ enum GrepCommands {
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         do throws(GrepOptionError) {
-            let grep = try GrepAsk(command: arguments)
-            let collection = GrepCollection(grep.query, started: node.now.instant)
-            let request = client.reserveReply(.grep(collection))
+            let grep = try ParsedGrepRequest(command: arguments)
+            let buffer = GrepReplyBuffer(grep.query, started: node.now.instant)
+            let request = client.reserveReply(.grep(buffer))
             node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
         } catch {
-            client.respond(&output) { $0.appendError("ERR \(error.text)") }
+            client.reply(&output) { $0.appendError("ERR \(error.message)") }
         }
     }
 
-    static func append(_ grep: GrepCollection, _ version: RESPVersion, to output: inout IOBuffer) {
+    static func append(_ grep: GrepReplyBuffer, _ version: RESPVersion, to output: inout IOBuffer) {
         output.appendArrayHeader(2)
         switch grep.query.output {
         case .lines: appendLines(of: grep, to: &output)
-        case .counts, .matchCounts:
+        case .lineCounts, .matchCounts:
             output.appendArrayHeader(grep.hits.count)
             for hit in grep.hits {
                 output.appendArrayHeader(2)
@@ -47,8 +47,8 @@ enum GrepCommands {
 
     /// Writes the key, line number and text of each line. If context lines were requested, a fourth
     /// element is `match` or `context`.
-    private static func appendLines(of grep: GrepCollection, to output: inout IOBuffer) {
-        let hasContext = grep.query.before > 0 || grep.query.after > 0
+    private static func appendLines(of grep: GrepReplyBuffer, to output: inout IOBuffer) {
+        let hasContext = grep.query.contextBefore > 0 || grep.query.contextAfter > 0
         output.appendArrayHeader(grep.hits.reduce(0) { $0 + $1.lines.count })
         for hit in grep.hits {
             for line in hit.lines {
@@ -62,7 +62,7 @@ enum GrepCommands {
     }
 
     private static func append(
-        _ summary: GrepSummary, of grep: GrepCollection, _ version: RESPVersion,
+        _ summary: GrepSummary, of grep: GrepReplyBuffer, _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
         output.appendMapHeader(9, version)
@@ -93,7 +93,7 @@ enum GrepCommands {
     }
 }
 
-extension GrepAsk {
+extension ParsedGrepRequest {
     private static let equals = UInt8(ascii: "=")
 
     /// Parses `GREP pattern [option …]`. Option names are case-insensitive.
@@ -104,14 +104,19 @@ extension GrepAsk {
             let name = String(decoding: arguments[index].prefix(32), as: UTF8.self).lowercased()
             guard let option = GrepOption.named(name) else { throw GrepOption.unknown(name) }
             index += 1
-            guard index + option.words <= arguments.count else {
-                let values = option.words == 1 ? "a value" : "a key and a version"
+            guard index + option.argumentCount <= arguments.count else {
+                let values = option.argumentCount == 1 ? "a value" : "a key and a version"
                 throw GrepOptionError("\(name) requires \(values)")
             }
-            let words = (index..<index + option.words).map { Array(arguments[$0]) }
-            index += option.words
-            try set(option, words.isEmpty ? nil : Array(words.joined(separator: [Self.equals])))
+            let optionArguments = (index..<index + option.argumentCount).map {
+                Array(arguments[$0])
+            }
+            index += option.argumentCount
+            try set(
+                option,
+                optionArguments.isEmpty
+                    ? nil : Array(optionArguments.joined(separator: [Self.equals])))
         }
-        self = try checked()
+        self = try validated()
     }
 }

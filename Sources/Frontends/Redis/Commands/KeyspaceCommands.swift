@@ -6,23 +6,33 @@ import GrepvineTransport
 
 /// Commands that count, list or delete the keys of the whole cluster.
 enum KeyspaceCommands {
-    static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("dbsize", 1, "server", "Returns the number of keys in the selected database, across the cluster.") {
+    static let specs: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "dbsize", 1, "server",
+            "Returns the number of keys in the selected database, across the cluster."
+        ) {
             countKeys($0, $1, node: &$2, output: $3)
         },
         RESPCommandSpec("keys", 2, "generic", "Returns all key names that match a pattern.") {
             listKeys($0, $1, node: &$2, output: $3)
         },
         RESPCommandSpec("randomkey", 1, "generic", "Returns a random key name.") {
-            chooseKey($0, $1, node: &$2, output: $3)
+            randomKey($0, $1, node: &$2, output: $3)
         },
-        RESPCommandSpec("scan", -2, "generic", "Iterates over the key names of the cluster. Supports MATCH, COUNT and TYPE.") {
+        RESPCommandSpec(
+            "scan", -2, "generic",
+            "Iterates over the key names of the cluster. Supports MATCH, COUNT and TYPE."
+        ) {
             scan($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
-            "flushall", -1, "server", "Deletes all keys of all databases, on every node.", write: true
+            "flushall", -1, "server", "Deletes all keys of all databases, on every node.",
+            write: true
         ) { flush($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("flushdb", -1, "server", "Deletes all keys of the selected database, on every node.", write: true) {
+        RESPCommandSpec(
+            "flushdb", -1, "server", "Deletes all keys of the selected database, on every node.",
+            write: true
+        ) {
             flush($0, onlyDatabase: true, $1, node: &$2, output: &$3)
         },
     ]
@@ -34,7 +44,7 @@ enum KeyspaceCommands {
     ) {
         let filter = KeyFilter(database: client.state.database)
         start(
-            client, KeyWalk(form: .keyCount, filter: filter, isOfAll: client.state.database > 0),
+            client, KeyScan(format: .keyCount, filter: filter, scansAll: client.state.database > 0),
             arguments, node: &node, output: output)
     }
 
@@ -45,23 +55,25 @@ enum KeyspaceCommands {
     ) {
         let filter = KeyFilter(pattern: Array(arguments[1]), database: client.state.database)
         start(
-            client, KeyWalk(form: .allKeys, filter: filter, isOfAll: true), arguments, node: &node,
+            client, KeyScan(format: .allKeys, filter: filter, scansAll: true), arguments,
+            node: &node,
             output: output)
     }
 
     /// Implements RANDOMKEY.
-    private static func chooseKey(
+    private static func randomKey(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
-        var walk = KeyWalk(form: .anyKey, filter: KeyFilter(database: client.state.database))
+        var keyScan = KeyScan(
+            format: .randomKey, filter: KeyFilter(database: client.state.database))
         if node.store.liveKeys > 1000 {
-            walk.cursor = node.keyQueries.anyCursor(&node.context, node.replica)
-            walk.limit = 16
+            keyScan.cursor = node.keyspaceQueries.randomCursor(&node.context, node.replica)
+            keyScan.limit = 16
         } else {
-            walk.isOfAll = true
+            keyScan.scansAll = true
         }
-        start(client, walk, arguments, node: &node, output: output)
+        start(client, keyScan, arguments, node: &node, output: output)
     }
 
     private static func scan(
@@ -72,21 +84,23 @@ enum KeyspaceCommands {
             options.filter.database = client.state.database
             start(
                 client,
-                KeyWalk(
-                    form: .keys(options.filter), filter: options.filter, cursor: options.cursor,
+                KeyScan(
+                    format: .scanPage(options.filter), filter: options.filter,
+                    cursor: options.cursor,
                     limit: options.count),
                 arguments, node: &node, output: output)
         } catch {
-            client.respond(&output) { $0.appendError(error.text) }
+            client.reply(&output) { $0.appendError(error.text) }
         }
     }
 
     private static func start(
-        _ client: ClientHandle, _ walk: KeyWalk, _ arguments: RESPArguments, node: inout Node,
+        _ client: ClientHandle, _ keyScan: KeyScan, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         client.submit(
-            Asking(.walk(walk), walk.form, parts: 1, standsAlone: true), arguments, node: &node,
+            PendingCommand(.scan(keyScan), keyScan.format, requestCount: 1, isBarrier: true),
+            arguments, node: &node,
             output: output)
     }
 
@@ -100,16 +114,17 @@ enum KeyspaceCommands {
             arguments.dropFirst().allSatisfy({
                 ["SYNC", "ASYNC"].contains(String(argument: $0).uppercased())
             })
-        else { return client.respond(&output) { $0.appendError(RESPArgumentError.syntax.text) } }
-        var question = Asking.Question.flush
+        else { return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) } }
+        var requestKind = PendingCommand.RequestKind.flush
         if onlyDatabase {
-            let words =
-                [Workspace.emptying]
+            let argv =
+                [TransactionContext.internalFlushCommand]
                 + (client.state.database > 0 ? [String(client.state.database)] : [])
-            question = .program(Program(.command(words.map { Array($0.utf8) })))
+            requestKind = .transaction(Transaction(.command(argv.map { Array($0.utf8) })))
         }
         client.submit(
-            Asking(question, .operation, parts: 1, standsAlone: true), arguments, node: &node,
+            PendingCommand(requestKind, .commandReply, requestCount: 1, isBarrier: true), arguments,
+            node: &node,
             output: output)
     }
 }

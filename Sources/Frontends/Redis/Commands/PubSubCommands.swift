@@ -5,35 +5,41 @@ import GrepvineTransport
 
 /// Pub/Sub commands. Messages reach subscribers on every node.
 enum PubSubCommands {
-    static let rows: [RESPCommandSpec] = [
+    static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "subscribe", -2, "pubsub", "Subscribes to channels.",
-            traits: .whileListening
+            traits: .allowedWhileSubscribed
         ) { subscribe($0, to: .channel, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "psubscribe", -2, "pubsub", "Subscribes to all channels that match the given patterns.", traits: .whileListening
+            "psubscribe", -2, "pubsub", "Subscribes to all channels that match the given patterns.",
+            traits: .allowedWhileSubscribed
         ) { subscribe($0, to: .pattern, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "unsubscribe", -1, "pubsub", "Unsubscribes from the given channels, or from all channels.",
-            traits: .whileListening
+            "unsubscribe", -1, "pubsub",
+            "Unsubscribes from the given channels, or from all channels.",
+            traits: .allowedWhileSubscribed
         ) { unsubscribe($0, from: .channel, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "punsubscribe", -1, "pubsub", "Unsubscribes from the given patterns, or from all patterns.", traits: .whileListening
+            "punsubscribe", -1, "pubsub",
+            "Unsubscribes from the given patterns, or from all patterns.",
+            traits: .allowedWhileSubscribed
         ) { unsubscribe($0, from: .pattern, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "ssubscribe", -2, "pubsub", "Subscribes to shard channels.",
-            traits: .whileListening
+            traits: .allowedWhileSubscribed
         ) { subscribe($0, to: .shard, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "sunsubscribe", -1, "pubsub", "Unsubscribes from the given shard channels, or from all of them.",
-            traits: .whileListening
+            "sunsubscribe", -1, "pubsub",
+            "Unsubscribes from the given shard channels, or from all of them.",
+            traits: .allowedWhileSubscribed
         ) { unsubscribe($0, from: .shard, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "spublish", 3, "pubsub",
             "Publishes a message to the subscribers of a shard channel on every node."
         ) { publish($0, toShard: true, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "publish", 3, "pubsub", "Publishes a message to the subscribers of a channel on every node."
+            "publish", 3, "pubsub",
+            "Publishes a message to the subscribers of a channel on every node."
         ) { publish($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
@@ -50,12 +56,12 @@ enum PubSubCommands {
         node: inout Node, output: inout IOBuffer
     ) {
         for name in arguments.dropFirst() {
-            guard node.publishing.subscriptions.count(of: client.id) < Subscriptions.mostPerClient
+            guard node.pubSub.subscriptions.count(of: client.id) < Subscriptions.maxPerClient
             else {
-                return client.respond(&output) { $0.appendError("ERR too many subscriptions") }
+                return client.reply(&output) { $0.appendError("ERR too many subscriptions") }
             }
             node.subscribe(client.id, to: kind, Array(name))
-            client.state.isListening = true
+            client.state.isSubscribed = true
             confirm(client, kind, "subscribe", Array(name), node, &output)
         }
     }
@@ -68,13 +74,13 @@ enum PubSubCommands {
         let names =
             arguments.count > 1
             ? arguments.dropFirst().map { Array($0) }
-            : node.publishing.subscriptions.names(kind, of: client.id)
+            : node.pubSub.subscriptions.names(kind, of: client.id)
         for name in names {
-            node.publishing.subscriptions.remove(kind, name, of: client.id)
+            node.pubSub.subscriptions.remove(kind, name, of: client.id)
             confirm(client, kind, "unsubscribe", name, node, &output)
         }
         if names.isEmpty { confirm(client, kind, "unsubscribe", nil, node, &output) }
-        client.state.isListening = node.publishing.subscriptions.count(of: client.id) > 0
+        client.state.isSubscribed = node.pubSub.subscriptions.count(of: client.id) > 0
     }
 
     /// Implements PUBLISH and SPUBLISH.
@@ -82,27 +88,28 @@ enum PubSubCommands {
         _ client: ClientHandle, toShard: Bool = false, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer
     ) {
-        guard arguments[1].count <= Workspace.longestChannel else {
-            return client.respond(&output) {
-                $0.appendError("ERR channel name is \(arguments[1].count) bytes, the limit is"
-                    + " \(Workspace.longestChannel)")
+        guard arguments[1].count <= TransactionContext.maxChannelLength else {
+            return client.reply(&output) {
+                $0.appendError(
+                    "ERR channel name is \(arguments[1].count) bytes, the limit is"
+                        + " \(TransactionContext.maxChannelLength)")
             }
         }
-        let number = client.reserveReply(.operation)
-        let mark = toShard ? Subscriptions.shardMark : []
-        node.publishing.publish(
-            Array(arguments[2]), to: mark + Array(arguments[1]), number, &node.context)
+        let number = client.reserveReply(.commandReply)
+        let prefix = toShard ? Subscriptions.shardPrefix : []
+        node.pubSub.publish(
+            Array(arguments[2]), to: prefix + Array(arguments[1]), number, &node.context)
     }
 
     private static func confirm(
-        _ client: ClientHandle, _ kind: Subscriptions.Kind, _ word: String, _ name: [UInt8]?,
+        _ client: ClientHandle, _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?,
         _ node: borrowing Node, _ output: inout IOBuffer
     ) {
-        let count = node.publishing.subscriptions.count(of: client.id, besides: kind)
+        let count = node.pubSub.subscriptions.count(of: client.id, inGroupOf: kind)
         let letter = kind == .channel ? "" : kind == .pattern ? "p" : "s"
-        client.respond(&output) {
+        client.reply(&output) {
             $0.appendPushHeader(3, client.state.version)
-            $0.appendBulk(letter + word)
+            $0.appendBulk(letter + verb)
             if let name { $0.appendBulk(name) } else { $0.appendNull(client.state.version) }
             $0.appendInteger(count)
         }
@@ -112,24 +119,25 @@ enum PubSubCommands {
     private static func pubsub(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
+        let subcommand = String(argument: arguments[1]).uppercased()
         let names = arguments.dropFirst(2).map { Array($0) }
-        let question: SubscribersQuestion
-        switch (word, names.count) {
-        case ("CHANNELS", 0...1): question = .matching(names.first)
-        case ("NUMSUB", _): question = .channels(names)
-        case ("NUMPAT", 0): question = .patterns
+        let query: SubscribersQuery
+        switch (subcommand, names.count) {
+        case ("CHANNELS", 0...1): query = .matching(names.first)
+        case ("NUMSUB", _): query = .channels(names)
+        case ("NUMPAT", 0): query = .patterns
         case ("SHARDCHANNELS", 0...1):
-            question = .matching(Subscriptions.shardMark + (names.first ?? [UInt8(ascii: "*")]))
-        case ("SHARDNUMSUB", _): question = .channels(names.map { Subscriptions.shardMark + $0 })
+            query = .matching(Subscriptions.shardPrefix + (names.first ?? [UInt8(ascii: "*")]))
+        case ("SHARDNUMSUB", _): query = .channels(names.map { Subscriptions.shardPrefix + $0 })
         default:
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError(
-                    "ERR unknown subcommand or wrong number of arguments for '\(word)'. Try PUBSUB"
+                    "ERR unknown subcommand or wrong number of arguments for"
+                        + " '\(subcommand)'. Try PUBSUB"
                         + " HELP.")
             }
         }
-        let number = client.reserveReply(.operation)
-        node.publishing.survey(question, number, &node.context)
+        let number = client.reserveReply(.commandReply)
+        node.pubSub.pollSubscribers(query, number, &node.context)
     }
 }

@@ -7,7 +7,7 @@ import GrepvineTransport
 /// use it.
 struct RESPCommandSpec: Sendable {
     /// Executes a command, given the client, the arguments, the node and the output buffer.
-    typealias Action =
+    typealias Handler =
         @Sendable (ClientHandle, RESPArguments, inout Node, inout IOBuffer) -> Void
 
     /// Flags that change how a command is dispatched.
@@ -15,29 +15,29 @@ struct RESPCommandSpec: Sendable {
         let rawValue: UInt8
 
         /// The command runs immediately after MULTI instead of being queued for EXEC.
-        static let immediate = Traits(rawValue: 1)
+        static let notQueued = Traits(rawValue: 1)
         /// The command is allowed for a RESP2 client in subscribed mode.
-        static let whileListening = Traits(rawValue: 2)
+        static let allowedWhileSubscribed = Traits(rawValue: 2)
         /// The command is hidden from MONITOR.
-        static let secret = Traits(rawValue: 4)
+        static let skipMonitor = Traits(rawValue: 4)
     }
 
     let name: String
     /// Number of arguments, including the command name. As in Redis, -N means at least N.
     let arity: Int
     let isWrite: Bool
-    let keys: KeyPlaces
+    let keys: KeySpec
     let traits: Traits
     let group: String
     let summary: String
-    let action: Action
+    let handler: Handler
     /// The command's index in the table.
     private(set) var number = 0
 
     init(
         _ name: String, _ arity: Int, _ group: String, _ summary: String, write: Bool = false,
-        keys: KeyPlaces = KeyPlaces(), traits: Traits = [],
-        _ action: @escaping Action
+        keys: KeySpec = KeySpec(), traits: Traits = [],
+        _ handler: @escaping Handler
     ) {
         self.name = name
         self.arity = arity
@@ -46,7 +46,7 @@ struct RESPCommandSpec: Sendable {
         self.traits = traits
         self.group = group
         self.summary = summary
-        self.action = action
+        self.handler = handler
     }
 
     // MARK: - Lookup
@@ -54,11 +54,12 @@ struct RESPCommandSpec: Sendable {
     /// All commands, in the order in which COMMAND lists them.
     static let table: [RESPCommandSpec] = {
         let groups = [
-            DataCommands.rows, StringCommands.rows, GenericCommands.rows, ScriptingCommands.rows,
-            PubSubCommands.rows, TransactionCommands.rows, KeyspaceCommands.rows,
-            GrepCommands.rows, ClusterCommands.extensionRows, ConnectionCommands.rows,
-            ClusterCommands.modeRows, ConnectionCommands.extensionRows, ServerCommands.rows,
-            ClusterCommands.rows,
+            DataCommands.specs, StringCommands.specs, GenericCommands.specs,
+            ScriptingCommands.specs,
+            PubSubCommands.specs, TransactionCommands.specs, KeyspaceCommands.specs,
+            GrepCommands.specs, ClusterCommands.extensionSpecs, ConnectionCommands.specs,
+            ClusterCommands.modeSpecs, ConnectionCommands.extensionSpecs, ServerCommands.specs,
+            ClusterCommands.specs,
         ]
         return groups.joined().enumerated().map { number, spec in
             var spec = spec
@@ -93,7 +94,7 @@ struct RESPCommandSpec: Sendable {
     /// `movablekeys`.
     var flags: [String] {
         var flags = group == "pubsub" ? ["pubsub"] : [isWrite ? "write" : "readonly"]
-        if keys.further != .none { flags.append("movablekeys") }
+        if keys.movable != .none { flags.append("movablekeys") }
         return flags
     }
 

@@ -5,28 +5,32 @@ import GrepvineTransport
 
 /// EVAL and its variants, SCRIPT and FUNCTION (decision 0034).
 enum ScriptingCommands {
-    static let rows: [RESPCommandSpec] = [
+    static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "eval", -3, "scripting", "Runs a Lua script atomically.", write: true,
-            keys: KeyPlaces(further: .counted(2))
+            keys: KeySpec(movable: .afterNumKeys(2))
         ) { evaluate($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "evalsha", -3, "scripting", "Runs a script cached on this node, given its SHA1 digest.",
-            write: true, keys: KeyPlaces(further: .counted(2))
+            write: true, keys: KeySpec(movable: .afterNumKeys(2))
         ) { evaluate($0, byHash: true, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "eval_ro", -3, "scripting", "Runs a read-only Lua script.",
-            keys: KeyPlaces(further: .counted(2))
+            keys: KeySpec(movable: .afterNumKeys(2))
         ) { evaluate($0, readOnly: true, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
-            "evalsha_ro", -3, "scripting", "Runs a read-only script cached on this node, given its SHA1 digest.",
-            keys: KeyPlaces(further: .counted(2))
+            "evalsha_ro", -3, "scripting",
+            "Runs a read-only script cached on this node, given its SHA1 digest.",
+            keys: KeySpec(movable: .afterNumKeys(2))
         ) { evaluate($0, byHash: true, readOnly: true, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH.") {
+        RESPCommandSpec(
+            "script", -2, "scripting", "Manages this node's script cache: LOAD, EXISTS, FLUSH."
+        ) {
             script($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
-            "function", -2, "scripting", "Accepts LIST and FLUSH only. Functions are not supported; use EVAL."
+            "function", -2, "scripting",
+            "Accepts LIST and FLUSH only. Functions are not supported; use EVAL."
         ) { function($0, $1, output: &$3) },
     ]
 
@@ -37,22 +41,22 @@ enum ScriptingCommands {
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard node.configuration.scriptEngine != nil else {
-            return client.respond(&output) { $0.appendError(ScriptError.noEngine) }
+            return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
         }
         guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0 else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR value is not an integer or out of range")
             }
         }
         guard keys <= arguments.count - 3 else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR Number of keys can't be greater than number of args")
             }
         }
         let text: [UInt8]
         if byHash {
             guard let known = node.scripts[String(argument: arguments[1])] else {
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError("NOSCRIPT No matching script. Please use EVAL.")
                 }
             }
@@ -61,25 +65,27 @@ enum ScriptingCommands {
             text = Array(arguments[1])
             node.scripts.add(text)
         }
-        let words = arguments.dropFirst(3).map { Array($0) }
-        var program = Program(
+        let keysAndArguments = arguments.dropFirst(3).map { Array($0) }
+        var transaction = Transaction(
             .script(
-                text, keys: Array(words.prefix(Int(keys))),
-                arguments: Array(words.dropFirst(Int(keys)))))
-        program.database = client.state.database
+                text, keys: Array(keysAndArguments.prefix(Int(keys))),
+                arguments: Array(keysAndArguments.dropFirst(Int(keys)))))
+        transaction.database = client.state.database
         let isReadOnly = readOnly || forbidsWrites(text)
-        program.isReadOnly = isReadOnly
-        var question = Asking.Question.program(program)
+        transaction.isReadOnly = isReadOnly
+        var requestKind = PendingCommand.RequestKind.transaction(transaction)
         if keys == 1, client.state.database == 0, !isReadOnly,
-            (1...Key.longest).contains(words[0].count)
+            (1...Key.maxLength).contains(keysAndArguments[0].count)
         {
-            let operation = Operation([Array("eval".utf8), text] + words.dropFirst())
-            question = .operation(operation, key: 3, widening: program)
+            let atomicCommand = AtomicCommand(
+                [Array("eval".utf8), text] + keysAndArguments.dropFirst())
+            requestKind = .atomic(atomicCommand, key: 3, fallback: transaction)
         }
         // The keys that a script accesses are known only once it runs, so no other command of this
         // client may overlap with it.
         client.submit(
-            Asking(question, .operation, parts: 1, standsAlone: true), arguments, node: &node,
+            PendingCommand(requestKind, .commandReply, requestCount: 1, isBarrier: true), arguments,
+            node: &node,
             output: output)
     }
 
@@ -94,14 +100,14 @@ enum ScriptingCommands {
     private static func function(
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        client.respond(&output) {
-            switch word {
+        let subcommand = String(argument: arguments[1]).uppercased()
+        client.reply(&output) {
+            switch subcommand {
             case "LIST": $0.appendArrayHeader(0)
             case "FLUSH": $0.appendOK()
             default:
                 $0.appendError(
-                    "ERR FUNCTION \(word) is not supported; use EVAL or SCRIPT LOAD")
+                    "ERR FUNCTION \(subcommand) is not supported; use EVAL or SCRIPT LOAD")
             }
         }
     }
@@ -109,34 +115,35 @@ enum ScriptingCommands {
     private static func script(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        switch (word, arguments.count) {
+        let subcommand = String(argument: arguments[1]).uppercased()
+        switch (subcommand, arguments.count) {
         case ("LOAD", 3):
             let text = Array(arguments[2])
             guard let engine = node.configuration.scriptEngine?.interpreter else {
-                return client.respond(&output) { $0.appendError(ScriptError.noEngine) }
+                return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
             }
-            if let fault = engine.compileError(in: text) {
-                return client.respond(&output) { $0.appendError(fault) }
+            if let message = engine.compileError(in: text) {
+                return client.reply(&output) { $0.appendError(message) }
             }
             let name = node.scripts.add(text)
-            client.respond(&output) { $0.appendBulk(name) }
+            client.reply(&output) { $0.appendBulk(name) }
         case ("EXISTS", 3...):
             let known = arguments.dropFirst(2).map { node.scripts[String(argument: $0)] != nil }
-            client.respond(&output) { output in
+            client.reply(&output) { output in
                 output.appendArrayHeader(known.count)
                 for isKnown in known { output.appendInteger(isKnown ? 1 : 0) }
             }
         case ("FLUSH", 2...3):
             node.scripts.removeAll()
-            client.respond(&output) { $0.appendOK() }
+            client.reply(&output) { $0.appendOK() }
         case ("KILL", 2):
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendError("NOTBUSY No scripts in execution right now.")
             }
         default:
-            client.respond(&output) {
-                $0.appendError("ERR unknown subcommand or wrong number of arguments for '\(word)'")
+            client.reply(&output) {
+                $0.appendError(
+                    "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'")
             }
         }
     }

@@ -4,44 +4,63 @@ import GrepvineTransport
 
 /// Commands for operators: information about the node, monitoring, configuration and ACL.
 enum ServerCommands {
-    static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("command", -1, "server", "Returns details about the supported commands. See COMMAND HELP.") {
+    static let specs: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "command", -1, "server",
+            "Returns details about the supported commands. See COMMAND HELP."
+        ) {
             CommandSubcommands.run($0, $1, output: &$3)
         },
-        RESPCommandSpec("info", -1, "server", "Returns information and statistics about this node.") {
+        RESPCommandSpec("info", -1, "server", "Returns information and statistics about this node.")
+        {
             info($0, $1, $2, output: &$3)
         },
         RESPCommandSpec(
-            "config", -2, "server", "Reads configuration parameters and sets the few that can change at run time."
+            "config", -2, "server",
+            "Reads configuration parameters and sets the few that can change at run time."
         ) { ConfigSubcommands.run($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("slowlog", -2, "server", "Reads or resets this node's log of slow commands.") {
+        RESPCommandSpec(
+            "slowlog", -2, "server", "Reads or resets this node's log of slow commands."
+        ) {
             slowlog($0, $1, node: &$2, output: &$3)
         },
-        RESPCommandSpec("latency", -2, "server", "Reports how long commands waited for replicas. See LATENCY HELP.") {
+        RESPCommandSpec(
+            "latency", -2, "server",
+            "Reports how long commands waited for replicas. See LATENCY HELP."
+        ) {
             latency($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec(
-            "monitor", 1, "server", "Streams every command that this node receives from Redis clients."
+            "monitor", 1, "server",
+            "Streams every command that this node receives from Redis clients."
         ) { client, _, node, output in
-            client.log.monitor(client.id, isOn: true)
-            client.respond(&output) { $0.appendOK() }
+            client.commandStats.monitor(client.id, isOn: true)
+            client.reply(&output) { $0.appendOK() }
         },
-        RESPCommandSpec("acl", -2, "server", "Lists users and command categories. The only user, default, has all permissions.") {
-            access($0, $1, output: &$3)
+        RESPCommandSpec(
+            "acl", -2, "server",
+            "Lists users and command categories. The only user, default, has all permissions."
+        ) {
+            acl($0, $1, output: &$3)
         },
-        RESPCommandSpec("module", -2, "server", "Returns an empty list for LIST. Modules are not supported.") {
+        RESPCommandSpec(
+            "module", -2, "server", "Returns an empty list for LIST. Modules are not supported."
+        ) {
             module($0, $1, output: &$3)
         },
         RESPCommandSpec(
-            "wait", 3, "generic", "Returns the number of additional replicas that the write consistency"
+            "wait", 3, "generic",
+            "Returns the number of additional replicas that the write consistency"
                 + " level guarantees."
         ) { client, _, node, output in wait(client, node, output: &output) },
         RESPCommandSpec("time", 1, "server", "Returns the current time of this node.") {
             client, _, node, output in time(client, node, output: &output)
         },
-        RESPCommandSpec("role", 1, "server", "Returns the replication role, which is master on every node.") {
+        RESPCommandSpec(
+            "role", 1, "server", "Returns the replication role, which is master on every node."
+        ) {
             client, _, _, output in
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendArrayHeader(3)
                 $0.appendBulk("master")
                 $0.appendInteger(0)
@@ -55,14 +74,14 @@ enum ServerCommands {
         output: inout IOBuffer
     ) {
         let sections = arguments.dropFirst().map { String(argument: $0).lowercased() }
-        let report = NodeReport.info(node, client.log, sections: sections)
-        client.respond(&output) { $0.appendVerbatim(report, client.state.version) }
+        let report = InfoReport.info(node, client.commandStats, sections: sections)
+        client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
     }
 
     private static func time(_ client: ClientHandle, _ node: borrowing Node, output: inout IOBuffer)
     {
         let milliseconds = node.now.wall.milliseconds
-        client.respond(&output) {
+        client.reply(&output) {
             $0.appendArrayHeader(2)
             $0.appendBulk(String(milliseconds / 1000))
             $0.appendBulk(String(milliseconds % 1000 * 1000))
@@ -75,70 +94,77 @@ enum ServerCommands {
     {
         let owners = node.context.topology?.owners(of: Partition(number: 0)).count ?? 1
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
-        client.respond(&output) { $0.appendInteger(max(0, level.needed(of: owners) - 1)) }
+        client.reply(&output) { $0.appendInteger(max(0, level.repliesNeeded(of: owners) - 1)) }
     }
 
     private static func module(
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        guard word == "LIST" else {
-            return client.rejectSubcommand("MODULE LIST or MODULE", word, &output)
+        let subcommand = String(argument: arguments[1]).uppercased()
+        guard subcommand == "LIST" else {
+            return client.rejectSubcommand("MODULE LIST or MODULE", subcommand, &output)
         }
-        client.respond(&output) { $0.appendArrayHeader(0) }
+        client.reply(&output) { $0.appendArrayHeader(0) }
     }
 
     private static func slowlog(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        switch (word, arguments.count) {
-        case ("LEN", 2): client.respond(&output) { $0.appendInteger(client.log.slow.count) }
+        let subcommand = String(argument: arguments[1]).uppercased()
+        switch (subcommand, arguments.count) {
+        case ("LEN", 2):
+            client.reply(&output) { $0.appendInteger(client.commandStats.slowlog.count) }
         case ("RESET", 2):
-            client.log.forgetSlow()
-            client.respond(&output) { $0.appendOK() }
+            client.commandStats.resetSlowlog()
+            client.reply(&output) { $0.appendOK() }
         case ("GET", 2...3):
             let count = arguments.count == 3 ? Int(String(argument: arguments[2])) : 10
             guard let count, count >= -1 else {
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError("ERR count should be greater than or equal to -1")
                 }
             }
-            let found = count < 0 ? client.log.slow[...] : client.log.slow.prefix(count)
-            client.respond(&output) { output in
+            let found =
+                count < 0
+                ? client.commandStats.slowlog[...] : client.commandStats.slowlog.prefix(count)
+            client.reply(&output) { output in
                 output.appendArrayHeader(found.count)
                 for command in found {
                     output.appendArrayHeader(6)
                     output.appendInteger(Int64(clamping: command.id))
                     output.appendInteger(command.time.milliseconds / 1000)
                     output.appendInteger(command.microseconds)
-                    let words = command.command.text
-                    output.appendArrayHeader(words.count)
-                    for argument in words { output.appendBulk(argument) }
+                    let argv = command.command.arguments
+                    output.appendArrayHeader(argv.count)
+                    for argument in argv { output.appendBulk(argument) }
                     output.appendBulk(command.address)
                     output.appendBulk(command.name)
                 }
             }
         case ("HELP", 2):
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "SLOWLOG",
                 [
-                    ("GET [<count>]", "Return the newest <count> entries of the slow log (default 10,"
-                        + " -1 for all)."),
-                    ("LEN", "Return the number of entries in the slow log."), ("RESET", "Clear the slow log."),
+                    (
+                        "GET [<count>]",
+                        "Return the newest <count> entries of the slow log (default 10,"
+                            + " -1 for all)."
+                    ),
+                    ("LEN", "Return the number of entries in the slow log."),
+                    ("RESET", "Clear the slow log."),
                 ], &output)
-        default: client.rejectSubcommand("SLOWLOG", word, &output)
+        default: client.rejectSubcommand("SLOWLOG", subcommand, &output)
         }
     }
 
     private static func latency(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        let spikes = client.log.spikes
-        switch (word, arguments.count) {
+        let subcommand = String(argument: arguments[1]).uppercased()
+        let spikes = client.commandStats.spikes
+        switch (subcommand, arguments.count) {
         case ("LATEST", 2):
-            client.respond(&output) { output in
+            client.reply(&output) { output in
                 output.appendArrayHeader(spikes.isEmpty ? 0 : 1)
                 guard let last = spikes.last else { return }
                 output.appendArrayHeader(4)
@@ -149,7 +175,7 @@ enum ServerCommands {
             }
         case ("HISTORY", 3):
             let known = String(argument: arguments[2]).lowercased() == "command" ? spikes : []
-            client.respond(&output) { output in
+            client.reply(&output) { output in
                 output.appendArrayHeader(known.count)
                 for spike in known {
                     output.appendArrayHeader(2)
@@ -159,23 +185,26 @@ enum ServerCommands {
             }
         case ("RESET", 2...):
             let names = arguments.dropFirst(2).map { String(argument: $0).lowercased() }
-            let isMeant = !spikes.isEmpty && (names.isEmpty || names.contains("command"))
-            if isMeant { client.log.forgetSpikes() }
-            client.respond(&output) { $0.appendInteger(isMeant ? 1 : 0) }
+            let shouldReset = !spikes.isEmpty && (names.isEmpty || names.contains("command"))
+            if shouldReset { client.commandStats.resetSpikes() }
+            client.reply(&output) { $0.appendInteger(shouldReset ? 1 : 0) }
         case ("HISTOGRAM", 2...): histogram(client, arguments, node, &output)
         case ("HELP", 2):
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "LATENCY",
                 [
                     (
                         "HISTOGRAM [<command> ...]",
                         "Return a cumulative latency histogram for each command, in microseconds."
                     ),
-                    ("HISTORY command", "Return the latency spikes that reached latency-monitor-threshold."),
+                    (
+                        "HISTORY command",
+                        "Return the latency spikes that reached latency-monitor-threshold."
+                    ),
                     ("LATEST", "Return the latest and the highest latency spike."),
                     ("RESET [command]", "Clear the recorded latency spikes."),
                 ], &output)
-        default: client.rejectSubcommand("LATENCY", word, &output)
+        default: client.rejectSubcommand("LATENCY", subcommand, &output)
         }
     }
 
@@ -184,19 +213,19 @@ enum ServerCommands {
         _ output: inout IOBuffer
     ) {
         let names = Set(arguments.dropFirst(2).map { String(argument: $0).lowercased() })
-        let usage = client.log.usage
+        let usage = client.commandStats.usage
         let found = usage.indices.filter { index in
-            usage[index].waits > 0
+            usage[index].timedCalls > 0
                 && (names.isEmpty || names.contains(RESPCommandSpec.table[index].name))
         }
-        client.respond(&output) { output in
+        client.reply(&output) { output in
             output.appendMapHeader(found.count, client.state.version)
             for index in found {
                 let buckets = usage[index].buckets
                 output.appendBulk(RESPCommandSpec.table[index].name)
                 output.appendMapHeader(2, client.state.version)
                 output.appendBulk("calls")
-                output.appendInteger(Int64(clamping: usage[index].waits))
+                output.appendInteger(Int64(clamping: usage[index].timedCalls))
                 output.appendBulk("histogram_usec")
                 output.appendMapHeader(buckets.count, client.state.version)
                 for bucket in buckets {
@@ -209,25 +238,25 @@ enum ServerCommands {
 
     /// Implements ACL. There is no access control: every client is the default user and has all
     /// permissions.
-    private static func access(
+    private static func acl(
         _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
-        let word = String(argument: arguments[1]).uppercased()
-        switch (word, arguments.count) {
-        case ("WHOAMI", 2): client.respond(&output) { $0.appendBulk("default") }
+        let subcommand = String(argument: arguments[1]).uppercased()
+        switch (subcommand, arguments.count) {
+        case ("WHOAMI", 2): client.reply(&output) { $0.appendBulk("default") }
         case ("USERS", 2):
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendArrayHeader(1)
                 $0.appendBulk("default")
             }
         case ("LIST", 2):
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendArrayHeader(1)
                 $0.appendBulk("user default on nopass sanitize-payload ~* &* +@all")
             }
         case ("CAT", 2):
             let categories = Set(RESPCommandSpec.table.flatMap(\.categories)).sorted()
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendArrayHeader(categories.count)
                 for category in categories { $0.appendBulk(category) }
             }
@@ -235,26 +264,33 @@ enum ServerCommands {
             let category = String(argument: arguments[2]).lowercased()
             let specs = RESPCommandSpec.table.filter { $0.categories.contains(category) }
             guard !specs.isEmpty else {
-                return client.respond(&output) {
+                return client.reply(&output) {
                     $0.appendError("ERR Unknown category '\(category)'")
                 }
             }
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendArrayHeader(specs.count)
                 for spec in specs { $0.appendBulk(spec.name) }
             }
         case ("HELP", 2):
-            client.respondWithHelp(
+            client.replyWithHelp(
                 "ACL",
                 [
-                    ("CAT [<category>]", "List the command categories, or the commands in <category>."),
-                    ("LIST", "List the users and their rules."), ("USERS", "List the user names. The only user is default."),
-                    ("WHOAMI", "Return the user of the current connection, which is always default."),
+                    (
+                        "CAT [<category>]",
+                        "List the command categories, or the commands in <category>."
+                    ),
+                    ("LIST", "List the users and their rules."),
+                    ("USERS", "List the user names. The only user is default."),
+                    (
+                        "WHOAMI",
+                        "Return the user of the current connection, which is always default."
+                    ),
                 ], &output)
         default:
-            client.respond(&output) {
+            client.reply(&output) {
                 $0.appendError(
-                    "ERR ACL \(word) is not supported; every client is the 'default' user"
+                    "ERR ACL \(subcommand) is not supported; every client is the 'default' user"
                         + " with all permissions")
             }
         }

@@ -5,19 +5,23 @@ import GrepvineTransport
 
 /// String commands. `RedisConnection` serves the common forms of GET and SET on its fast path.
 enum StringCommands {
-    static let rows: [RESPCommandSpec] = [
-        RESPCommandSpec("mget", -2, "string", "Returns the string values of the given keys.", keys: KeyPlaces((1, -1, 1))) {
+    static let specs: [RESPCommandSpec] = [
+        RESPCommandSpec(
+            "mget", -2, "string", "Returns the string values of the given keys.",
+            keys: KeySpec((1, -1, 1))
+        ) {
             DataCommands.read($0, .values, $1, node: &$2, output: $3)
         },
         RESPCommandSpec(
-            "mset", -3, "string", "Sets the string values of several keys. Each key is written separately,"
+            "mset", -3, "string",
+            "Sets the string values of several keys. Each key is written separately,"
                 + " not atomically.", write: true,
-            keys: KeyPlaces((1, -1, 2))
+            keys: KeySpec((1, -1, 2))
         ) { setPairs($0, $1, node: &$2, output: &$3) },
     ]
 
     /// Handlers that avoid a Paxos round for commands that `AtomicCommand.commands` declares.
-    static let shortcuts: [String: RESPCommandSpec.Action] = [
+    static let directHandlers: [String: RESPCommandSpec.Handler] = [
         "get": { DataCommands.read($0, .get, $1, node: &$2, output: $3) },
         "strlen": { DataCommands.read($0, .length, $1, node: &$2, output: $3) },
         "set": { set($0, $1, node: &$2, output: &$3) },
@@ -28,36 +32,39 @@ enum StringCommands {
     private static func set(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        guard !SetOptions.needOperation(arguments) else {
-            return DataCommands.operate(
+        guard !SetOptions.needsAtomicCommand(arguments) else {
+            return DataCommands.execute(
                 client, arguments, isWrite: true, node: &node, output: output)
         }
         do throws(RESPArgumentError) {
             let options = try SetOptions(arguments, now: node.now.wall)
             client.submit(
-                Asking(.set(options), .ok, parts: 1), arguments, node: &node, output: output)
+                PendingCommand(.set(options), .ok, requestCount: 1), arguments, node: &node,
+                output: output)
         } catch {
-            client.respond(&output) { $0.appendError(error.text) }
+            client.reply(&output) { $0.appendError(error.text) }
         }
     }
 
     /// Implements SETEX and PSETEX.
     private static func set(
-        _ client: ClientHandle, expiring form: ExpiryForm, _ arguments: RESPArguments,
+        _ client: ClientHandle, expiring format: ExpiryFormat, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         let now = node.now.wall
-        guard let time = form.time(arguments[2], now: now) else {
-            return client.respond(&output) { $0.appendError(RESPArgumentError.notInteger.text) }
+        guard let time = format.time(arguments[2], now: now) else {
+            return client.reply(&output) { $0.appendError(RESPArgumentError.notInteger.text) }
         }
         guard time > now else {
             let name = String(argument: arguments[0]).lowercased()
-            return client.respond(&output) {
-                $0.appendError(RESPArgumentError.badExpiry(of: name).text)
+            return client.reply(&output) {
+                $0.appendError(RESPArgumentError.invalidExpiry(of: name).text)
             }
         }
-        let options = SetOptions(value: 3, expiration: .at(time))
-        client.submit(Asking(.set(options), .ok, parts: 1), arguments, node: &node, output: output)
+        let options = SetOptions(valueIndex: 3, expiration: .at(time))
+        client.submit(
+            PendingCommand(.set(options), .ok, requestCount: 1), arguments, node: &node,
+            output: output)
     }
 
     /// Implements MSET.
@@ -65,24 +72,26 @@ enum StringCommands {
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard arguments.count % 2 == 1 else {
-            return client.respond(&output) {
+            return client.reply(&output) {
                 $0.appendError("ERR wrong number of arguments for 'mset' command")
             }
         }
-        if let refused = refusal(ofPairs: arguments, node) {
-            return client.respond(&output) { $0.appendError(refused) }
+        if let message = validationError(ofPairs: arguments, node) {
+            return client.reply(&output) { $0.appendError(message) }
         }
         client.submit(
-            Asking(.pair, .ok, parts: arguments.count / 2), arguments, node: &node, output: output)
+            PendingCommand(.setPair, .ok, requestCount: arguments.count / 2), arguments,
+            node: &node, output: output)
     }
 
     /// Returns the error for the first invalid key or value, so that MSET can fail before it writes
     /// anything.
-    private static func refusal(ofPairs arguments: RESPArguments, _ node: borrowing Node) -> String?
+    private static func validationError(ofPairs arguments: RESPArguments, _ node: borrowing Node)
+        -> String?
     {
-        for place in stride(from: 1, to: arguments.count, by: 2) {
-            if let failure = node.context.refusal(ofKey: arguments[place].count)
-                ?? node.context.refusal(ofValue: arguments[place + 1].count)
+        for position in stride(from: 1, to: arguments.count, by: 2) {
+            if let failure = node.context.sizeFailure(ofKey: arguments[position].count)
+                ?? node.context.sizeFailure(ofValue: arguments[position + 1].count)
             {
                 return ErrorReply.text(for: failure)
             }

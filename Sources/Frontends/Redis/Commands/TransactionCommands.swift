@@ -5,27 +5,32 @@ import GrepvineTransport
 
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH.
 enum TransactionCommands {
-    static let rows: [RESPCommandSpec] = [
+    static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "multi", 1, "transactions", "Starts a transaction: the following commands are queued until EXEC.",
-            traits: .immediate
+            "multi", 1, "transactions",
+            "Starts a transaction: the following commands are queued until EXEC.",
+            traits: .notQueued
         ) { client, _, _, output in multi(client, output: &output) },
         RESPCommandSpec(
             "exec", 1, "transactions",
-            "Runs the queued commands, atomically if their keys share a slot or WATCH was used.", traits: .immediate
+            "Runs the queued commands, atomically if their keys share a slot or WATCH was used.",
+            traits: .notQueued
         ) { exec($0, $1, node: &$2, output: &$3) },
-        RESPCommandSpec("discard", 1, "transactions", "Discards the queued commands and ends the transaction.", traits: .immediate) {
+        RESPCommandSpec(
+            "discard", 1, "transactions", "Discards the queued commands and ends the transaction.",
+            traits: .notQueued
+        ) {
             client, _, _, output in discard(client, output: &output)
         },
         RESPCommandSpec(
             "watch", -2, "transactions",
             "Watches keys, so that the next EXEC is aborted if any of them changes.",
-            keys: KeyPlaces((1, -1, 1)), traits: .immediate
+            keys: KeySpec((1, -1, 1)), traits: .notQueued
         ) { watch($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec("unwatch", 1, "transactions", "Stops watching all keys.") {
             client, _, _, output in
             client.state.watched = nil
-            client.respond(&output) { $0.appendOK() }
+            client.reply(&output) { $0.appendOK() }
         },
     ]
 
@@ -35,134 +40,141 @@ enum TransactionCommands {
         _ client: ClientHandle, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
         unknown: @autoclosure () -> String, node: borrowing Node, output: inout IOBuffer
     ) {
-        guard let spec else { return refuseQueued(client, unknown(), &output) }
+        guard let spec else { return rejectAndAbort(client, unknown(), &output) }
         guard spec.accepts(arguments: arguments.count) else {
-            return refuseQueued(
+            return rejectAndAbort(
                 client, "ERR wrong number of arguments for '\(spec.name)' command", &output)
         }
         if let moved = ClusterCommands.redirection(spec, arguments, node) {
-            return refuseQueued(client, moved, &output)
+            return rejectAndAbort(client, moved, &output)
         }
         guard spec.name != "client" || String(argument: arguments[1]).uppercased() != "REPLY" else {
-            return refuseQueued(client, "ERR CLIENT REPLY is not allowed in transactions", &output)
+            return rejectAndAbort(
+                client, "ERR CLIENT REPLY is not allowed in transactions", &output)
         }
-        let words = arguments.map { Array($0) }
-        let size = words.reduce(0) { $0 + $1.count + 16 }
-        guard (client.state.transaction?.bytes ?? 0) + size <= RedisConnection.longestInput else {
-            return refuseQueued(
+        let argv = arguments.map { Array($0) }
+        let size = argv.reduce(0) { $0 + $1.count + 16 }
+        guard (client.state.multiState?.bytes ?? 0) + size <= RedisConnection.maxInputSize else {
+            return rejectAndAbort(
                 client,
-                "ERR transaction exceeds the limit of \(RedisConnection.longestInput) bytes",
+                "ERR transaction exceeds the limit of \(RedisConnection.maxInputSize) bytes",
                 &output)
         }
-        client.state.transaction?.commands.append(words)
-        client.state.transaction?.bytes += size
-        client.respond(&output) { $0.appendSimpleString("QUEUED") }
+        client.state.multiState?.commands.append(argv)
+        client.state.multiState?.bytes += size
+        client.reply(&output) { $0.appendSimpleString("QUEUED") }
     }
 
-    private static func refuseQueued(
+    private static func rejectAndAbort(
         _ client: ClientHandle, _ text: String, _ output: inout IOBuffer
     ) {
-        client.state.transaction?.isRefused = true
-        client.respond(&output) { $0.appendError(text) }
+        client.state.multiState?.isAborted = true
+        client.reply(&output) { $0.appendError(text) }
     }
 
     private static func multi(_ client: ClientHandle, output: inout IOBuffer) {
-        guard client.state.transaction == nil else {
-            return refuseQueued(client, "ERR MULTI calls can not be nested", &output)
+        guard client.state.multiState == nil else {
+            return rejectAndAbort(client, "ERR MULTI calls can not be nested", &output)
         }
-        client.state.transaction = Transaction()
-        client.respond(&output) { $0.appendOK() }
+        client.state.multiState = MultiState()
+        client.reply(&output) { $0.appendOK() }
     }
 
     private static func discard(_ client: ClientHandle, output: inout IOBuffer) {
-        guard client.state.transaction != nil else {
-            return client.respond(&output) { $0.appendError("ERR DISCARD without MULTI") }
+        guard client.state.multiState != nil else {
+            return client.reply(&output) { $0.appendError("ERR DISCARD without MULTI") }
         }
-        (client.state.transaction, client.state.watched) = (nil, nil)
-        client.respond(&output) { $0.appendOK() }
+        (client.state.multiState, client.state.watched) = (nil, nil)
+        client.reply(&output) { $0.appendOK() }
     }
 
     private static func exec(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        guard let transaction = client.state.transaction else {
-            return client.respond(&output) { $0.appendError("ERR EXEC without MULTI") }
+        guard let multiState = client.state.multiState else {
+            return client.reply(&output) { $0.appendError("ERR EXEC without MULTI") }
         }
         let watched = client.state.watched
-        (client.state.transaction, client.state.watched) = (nil, nil)
-        execute(client, transaction, watched, arguments, node: &node, output: &output)
+        (client.state.multiState, client.state.watched) = (nil, nil)
+        execute(client, multiState, watched, arguments, node: &node, output: &output)
     }
 
     private static func watch(
         _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        guard client.state.transaction == nil else {
-            return refuseQueued(client, "ERR WATCH inside MULTI is not allowed", &output)
+        guard client.state.multiState == nil else {
+            return rejectAndAbort(client, "ERR WATCH inside MULTI is not allowed", &output)
         }
-        var watch = client.state.watched ?? Watch()
+        var watch = client.state.watched ?? WatchState()
         watch.keys += arguments.dropFirst().map { Key(Array($0)) }
         client.state.watched = watch
         client.submit(
-            Asking(.watch, .watched, parts: arguments.count - 1, standsAlone: true), arguments,
+            PendingCommand(.watch, .watch, requestCount: arguments.count - 1, isBarrier: true),
+            arguments,
             node: &node, output: output)
     }
 
     /// Runs the queued commands. They are atomic if they use one key or one slot, or if the client
     /// used WATCH. Otherwise they run one by one, and other clients can see intermediate states.
     private static func execute(
-        _ client: ClientHandle, _ transaction: Transaction, _ watched: Watch?,
+        _ client: ClientHandle, _ multiState: MultiState, _ watched: WatchState?,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        guard !transaction.isRefused else {
-            return client.respond(&output) {
+        guard !multiState.isAborted else {
+            return client.reply(&output) {
                 $0.appendError("EXECABORT Transaction discarded because of previous errors.")
             }
         }
         // Abort unless WATCH obtained a version for every key.
         guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
-            return client.respond(&output) { $0.appendNullArray(client.state.version) }
+            return client.reply(&output) { $0.appendNullArray(client.state.version) }
         }
-        guard !transaction.commands.isEmpty || watched != nil else {
-            return client.respond(&output) { $0.appendArrayHeader(0) }
+        guard !multiState.commands.isEmpty || watched != nil else {
+            return client.reply(&output) { $0.appendArrayHeader(0) }
         }
-        if let (key, operations) = step(of: transaction),
+        if let (key, atomicCommands) = singleKeyCommands(of: multiState),
             watched.map({ $0.keys == [key] }) ?? true
         {
-            let condition = watched.map { Operation.Condition.isStill($0.versions[0]) }
-            let operation = Operation(together: operations, if: condition ?? .always)
-            let id = client.reserveReply(.transaction, size: transaction.bytes)
-            return node.handle(.request(.operate(key, operation), id, deadline: nil), at: node.now)
+            let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }
+            let atomicCommand = AtomicCommand(batching: atomicCommands, if: condition ?? .always)
+            let id = client.reserveReply(.nullableArray, size: multiState.bytes)
+            return node.handle(
+                .request(.atomic(key, atomicCommand), id, deadline: nil), at: node.now)
         }
-        if watched != nil || hasOneSlot(transaction) {
-            let commands = transaction.commands.map { withText($0, node.scripts) }
-            var program = Program(.commands(commands))
-            program.database = client.state.database
+        if watched != nil || hasOneSlot(multiState) {
+            let commands = multiState.commands.map { resolvingScriptHash($0, node.scripts) }
+            var transaction = Transaction(.commands(commands))
+            transaction.database = client.state.database
             for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
                 // The key was watched twice and changed in between.
-                guard program.watched[key] ?? version == version else {
-                    return client.respond(&output) { $0.appendNullArray(client.state.version) }
+                guard transaction.watched[key] ?? version == version else {
+                    return client.reply(&output) { $0.appendNullArray(client.state.version) }
                 }
-                program.watched[key] = version
+                transaction.watched[key] = version
             }
             return client.submit(
-                Asking(.program(program), .transaction, parts: 1, standsAlone: true), arguments,
+                PendingCommand(
+                    .transaction(transaction), .nullableArray, requestCount: 1, isBarrier: true),
+                arguments,
                 node: &node, output: output)
         }
-        client.respond(&output) { $0.appendArrayHeader(transaction.commands.count) }
-        var commands = IOBuffer(capacity: transaction.bytes)
-        for command in transaction.commands { commands.appendCommand(withoutWaiting(command)) }
-        let count = transaction.commands.count
+        client.reply(&output) { $0.appendArrayHeader(multiState.commands.count) }
+        var commands = IOBuffer(capacity: multiState.bytes)
+        for command in multiState.commands { commands.appendCommand(nonBlocking(command)) }
+        let count = multiState.commands.count
         client.replay(
-            commands.bytes, count: count, isInOrder: count <= mostInOrder,
-            prefixed: client.state.database > 0 ? keyed(transaction) : nil)
+            commands.bytes, count: count, isInOrder: count <= maxSequentialCommands,
+            prefixed: client.state.database > 0 ? countCommandsWithKeys(multiState) : nil)
     }
 
     /// A non-atomic transaction with more commands is treated as a bulk load and pipelined, because
     /// waiting for each reply would be slow.
-    private static let mostInOrder = 32
+    private static let maxSequentialCommands = 32
 
     /// Rewrites EVALSHA as EVAL if the script is cached. Returns other commands unchanged.
-    private static func withText(_ command: [[UInt8]], _ scripts: ScriptCache) -> [[UInt8]] {
+    private static func resolvingScriptHash(_ command: [[UInt8]], _ scripts: ScriptCache)
+        -> [[UInt8]]
+    {
         guard command.count > 2,
             String(decoding: command[0], as: UTF8.self).lowercased() == "evalsha",
             let text = scripts[String(decoding: command[1], as: UTF8.self)]
@@ -172,23 +184,23 @@ enum TransactionCommands {
 
     /// Gives a blocking command a timeout of 1 ms, because commands must not block inside a
     /// transaction.
-    private static func withoutWaiting(_ command: [[UInt8]]) -> [[UInt8]] {
+    private static func nonBlocking(_ command: [[UInt8]]) -> [[UInt8]] {
         let name = String(decoding: command[0], as: UTF8.self).lowercased()
-        guard let known = Workspace.commands.first(where: { $0.name == name }) else {
+        guard let known = TransactionContext.commands.first(where: { $0.name == name }) else {
             return command
         }
         var command = command
-        switch known.waits {
+        switch known.blocking {
         case .never: break
-        case .firstWord: command[1] = Array("0.001".utf8)
-        case .lastWord: command[command.count - 1] = Array("0.001".utf8)
+        case .firstArgument: command[1] = Array("0.001".utf8)
+        case .lastArgument: command[command.count - 1] = Array("0.001".utf8)
         case .blockOption(let start):
-            let place = command.indices.dropFirst(start).first {
+            let position = command.indices.dropFirst(start).first {
                 ["BLOCK", "STREAMS"].contains(
                     String(decoding: command[$0], as: UTF8.self).uppercased())
             }
-            if let place, command[place].count == 5, place + 1 < command.count {
-                command[place + 1] = Array("1".utf8)
+            if let position, command[position].count == 5, position + 1 < command.count {
+                command[position + 1] = Array("1".utf8)
             }
         }
         return command
@@ -196,8 +208,8 @@ enum TransactionCommands {
 
     /// Returns the number of queued commands that have keys, and therefore carry the database
     /// prefix.
-    private static func keyed(_ transaction: Transaction) -> Int {
-        transaction.commands.count { command in
+    private static func countCommandsWithKeys(_ multiState: MultiState) -> Int {
+        multiState.commands.count { command in
             let spec = command[0].withUnsafeBytes { RESPCommandSpec.named($0) }
             return spec.map { !$0.prefixedPositions(in: command).isEmpty } ?? false
         }
@@ -205,15 +217,15 @@ enum TransactionCommands {
 
     /// Returns true if all keys hash to one slot, as Redis Cluster requires, and every command can
     /// run in an atomic transaction.
-    private static func hasOneSlot(_ transaction: Transaction) -> Bool {
+    private static func hasOneSlot(_ multiState: MultiState) -> Bool {
         var slot: Slot?
-        for command in transaction.commands {
+        for command in multiState.commands {
             let name = String(decoding: command[0], as: UTF8.self).lowercased()
-            guard Workspace.knows(name),
+            guard TransactionContext.supports(name),
                 let spec = command[0].withUnsafeBytes({ RESPCommandSpec.named($0) })
             else { return false }
-            for place in spec.keys.all(in: command.count, { command[$0] }) {
-                let other = command[place].withUnsafeBytes { Slot(of: $0.bytes) }
+            for position in spec.keys.all(in: command.count, { command[$0] }) {
+                let other = command[position].withUnsafeBytes { Slot(of: $0.bytes) }
                 guard slot == nil || slot == other else { return false }
                 slot = other
             }
@@ -223,17 +235,17 @@ enum TransactionCommands {
 
     /// Returns the key and the atomic commands if all queued commands operate on the same single
     /// key, otherwise nil.
-    private static func step(of transaction: Transaction) -> (Key, [Operation])? {
+    private static func singleKeyCommands(of multiState: MultiState) -> (Key, [AtomicCommand])? {
         var key: [UInt8]?
-        var operations: [Operation] = []
-        for command in transaction.commands {
+        var atomicCommands: [AtomicCommand] = []
+        for command in multiState.commands {
             let name = String(decoding: command[0], as: UTF8.self).lowercased()
-            guard Operation.isKnown(name), command.count > 1, command[1] == key ?? command[1],
+            guard AtomicCommand.isKnown(name), command.count > 1, command[1] == key ?? command[1],
                 name != "del" && name != "unlink" && name != "exists" || command.count == 2
             else { return nil }
             key = command[1]
-            operations.append(Operation([Array(name.utf8)] + command[2...]))
+            atomicCommands.append(AtomicCommand([Array(name.utf8)] + command[2...]))
         }
-        return key.map { (Key($0), operations) }
+        return key.map { (Key($0), atomicCommands) }
     }
 }

@@ -9,12 +9,12 @@ extension MsgpackWriter {
         case .heal(let peer):
             writeArray(count: 1)
             write(optional: peer)
-        case .set(let faults, let peer, let directions, let lasting):
+        case .set(let faults, let peer, let directions, let duration):
             writeArray(count: 4)
             write(faults)
             write(optional: peer)
             write(UInt64(directions.rawValue))
-            write(milliseconds: lasting)
+            write(milliseconds: duration)
         }
     }
 
@@ -35,7 +35,7 @@ extension MsgpackWriter {
         write(count: counts.heldBytes)
     }
 
-    private mutating func write(_ faults: Faults) {
+    private mutating func write(_ faults: LinkFaults) {
         writeArray(count: 5)
         write(UInt64(faults.drop.millionths))
         write(UInt64(faults.duplicate.millionths))
@@ -62,7 +62,7 @@ extension MsgpackReader {
             let faults = try readFaults()
             let peer = try readOptionalString()
             let directions = try readDirections()
-            return .set(faults, peer: peer, directions, lasting: try readTime())
+            return .set(faults, peer: peer, directions, duration: try readOptionalDuration())
         default: throw .invalid("a fault injection request")
         }
     }
@@ -87,30 +87,33 @@ extension MsgpackReader {
         let peer = try readOptionalString()
         let directions = try readDirections()
         return ChaosRule(
-            peer: peer, directions: directions, faults: faults, remaining: try readTime())
+            peer: peer, directions: directions, faults: faults,
+            remaining: try readOptionalDuration())
     }
 
-    private mutating func readFaults() throws(MsgpackError) -> Faults {
+    private mutating func readFaults() throws(MsgpackError) -> LinkFaults {
         try enterArray(5)
-        var faults = Faults()
-        faults.drop = try readChance()
-        faults.duplicate = try readChance()
+        var faults = LinkFaults()
+        faults.drop = try readProbability()
+        faults.duplicate = try readProbability()
         faults.delay = try readDelay()
         faults.jitter = try readDelay()
         faults.isCut = try readBool()
         return faults
     }
 
-    private mutating func readChance() throws(MsgpackError) -> Chance {
+    private mutating func readProbability() throws(MsgpackError) -> Probability {
         guard let millionths = UInt32(exactly: try readUInt()),
-            let chance = Chance(millionths: millionths)
+            let probability = Probability(millionths: millionths)
         else { throw .invalid("a probability between 0 and 1") }
-        return chance
+        return probability
     }
 
     private mutating func readDelay() throws(MsgpackError) -> Duration {
         let delay = Duration.nanoseconds(try readInt())
-        guard (.zero...Faults.longestDelay).contains(delay) else { throw .invalid("a delay within the allowed range") }
+        guard (.zero...LinkFaults.maxDelay).contains(delay) else {
+            throw .invalid("a delay within the allowed range")
+        }
         return delay
     }
 
@@ -122,10 +125,12 @@ extension MsgpackReader {
         return directions
     }
 
-    private mutating func readTime() throws(MsgpackError) -> Duration? {
+    private mutating func readOptionalDuration() throws(MsgpackError) -> Duration? {
         if try readNilIfPresent() { return nil }
         let time = Duration.milliseconds(try readInt())
-        guard (.zero...ChaosRequest.longestTime).contains(time) else { throw .invalid("a duration within the allowed range") }
+        guard (.zero...ChaosRequest.maxDuration).contains(time) else {
+            throw .invalid("a duration within the allowed range")
+        }
         return time
     }
 

@@ -4,12 +4,12 @@ package import GrepvineDistCore
 /// frame formats are the same as between nodes.
 package struct ClientBatch: ~Copyable {
     /// The maximum number of requests per batch. A node rejects a client's frame that has more.
-    package static let mostItems = 64
+    package static let maxItems = 64
     /// The maximum size of a batched key or record, in bytes. A larger one is sent in its own
     /// frame.
-    package static let longestItem = 4 << 10
+    package static let maxItemSize = 4 << 10
     /// The maximum size of a batch reply frame, in bytes.
-    package static let longestReply = 512 << 10
+    package static let maxReplySize = 512 << 10
 
     private let kind: FrameKind
     private var body = IOBuffer()
@@ -24,17 +24,17 @@ package struct ClientBatch: ~Copyable {
     /// true if the batch is now full.
     package mutating func add(_ id: UInt64, _ bytes: [UInt8]) -> Bool {
         withUnsafeBytes(of: id.littleEndian) { body.append($0) }
-        if kind != .writes {
+        if kind != .writeBatch {
             withUnsafeBytes(of: UInt16(bytes.count).littleEndian) { body.append($0) }
         }
         body.append(bytes)
         count += 1
-        return count == Self.mostItems
+        return count == Self.maxItems
     }
 
     /// Appends the batch to `output` as one frame and empties it. Does nothing if the batch is
     /// empty.
-    package mutating func move(to output: inout IOBuffer, epoch: UInt64, clock: HybridClock) {
+    package mutating func flush(to output: inout IOBuffer, epoch: UInt64, clock: HybridClock) {
         guard count > 0 else { return }
         let header = FrameHeader(
             kind: kind.rawValue, requestID: 0, epoch: epoch, clock: clock.rawValue)
@@ -76,7 +76,7 @@ package struct BatchReader {
 
     /// Returns a copy of the next record of a `writeBatch` or `readBatchReply` frame.
     package mutating func nextRecord() -> (id: UInt64, record: Record)? {
-        guard rest.count > 8 + RecordLayout.header else { return nil }
+        guard rest.count > 8 + RecordLayout.headerSize else { return nil }
         let bytes = UnsafeRawBufferPointer(rebasing: rest[8...])
         func field<Number: FixedWidthInteger & BitwiseCopyable>(_ offset: Int) -> Number {
             Number(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Number.self))

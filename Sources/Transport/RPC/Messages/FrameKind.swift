@@ -12,12 +12,12 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     package static let welcome = FrameKind(rawValue: 2)
     /// The reply that rejects a handshake and ends the connection; the body is a
     /// `HandshakeRejection`.
-    package static let refused = FrameKind(rawValue: 3)
+    package static let rejected = FrameKind(rawValue: 3)
     package static let request = FrameKind(rawValue: 10)
     package static let response = FrameKind(rawValue: 11)
     /// A coordinating client's report to one replica that another replica missed a write; the body
     /// is a `MissedWriteMessage`.
-    package static let missed = FrameKind(rawValue: 12)
+    package static let missedWrite = FrameKind(rawValue: 12)
 
     /// A request to store a record on one replica. `writeReply` carries the result.
     package static let write = FrameKind(rawValue: 32)
@@ -28,14 +28,14 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     package static let readReply = FrameKind(rawValue: 35)
     /// A batch of writes (see `ClientBatch`). The reply lists the request IDs that the replica
     /// accepted.
-    package static let writes = FrameKind(rawValue: 78)
-    package static let written = FrameKind(rawValue: 79)
+    package static let writeBatch = FrameKind(rawValue: 78)
+    package static let writeBatchReply = FrameKind(rawValue: 79)
     /// A batch of keys whose versions are requested. The reply carries the versions.
-    package static let reads = FrameKind(rawValue: 80)
-    package static let versions = FrameKind(rawValue: 81)
+    package static let versionBatch = FrameKind(rawValue: 80)
+    package static let versionBatchReply = FrameKind(rawValue: 81)
     /// A batch of keys whose values are requested. The reply carries the records.
-    package static let gets = FrameKind(rawValue: 84)
-    package static let values = FrameKind(rawValue: 85)
+    package static let readBatch = FrameKind(rawValue: 84)
+    package static let readBatchReply = FrameKind(rawValue: 85)
 
     package static let betweenNodes: ClosedRange<UInt8> = 32...95
 }

@@ -7,21 +7,21 @@ extension MsgpackWriter {
         write(UInt64(query.options.bits))
         write(UInt64(query.output.rawValue))
         write(UInt64(query.binary.rawValue))
-        write(count: query.before)
-        write(count: query.after)
+        write(count: query.contextBefore)
+        write(count: query.contextAfter)
         write(binary: query.keyPrefix)
         write(optional: query.limit)
         write(optional: query.limitPerDocument)
         write(query.filter)
         if let cursor = query.cursor { write(cursor) } else { writeNil() }
         write(optional: query.maxBytes)
-        write(optional: query.maxAnswer)
+        write(optional: query.maxReplyBytes)
         write(query.atLeast)
     }
 
     /// Writes the versions that the client has already seen as a flat array: key, version, key,
     /// version, …
-    private mutating func write(_ seen: [GrepQuery.Seen]) {
+    private mutating func write(_ seen: [GrepQuery.KeyVersion]) {
         writeArray(count: seen.count * 2)
         for seen in seen {
             write(seen.key)
@@ -57,23 +57,23 @@ extension MsgpackWriter {
         write(hit.version)
         write(count: hit.matchingLines)
         write(count: hit.matches)
-        write(binary: LineBlock.bytes(hit.lines))
+        write(binary: HitLineCodec.encode(hit.lines))
         write(optional: hit.binaryOffset)
     }
 
     package mutating func write(_ summary: GrepSummary) {
         writeArray(count: 7)
-        write(binary: Packed.bytes(summary.missing.map(\.number)))
+        write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(UInt64(summary.reasons.reduce(0) { $0 | 1 << $1.rawValue }))
         write(summary.limitReached)
         write(summary.documentsSearched)
         write(summary.bytesSearched)
-        writeArray(count: summary.searches.count)
-        for search in summary.searches {
-            writeArray(count: 2 + SearchWork.count)
+        writeArray(count: summary.nodeStats.count)
+        for search in summary.nodeStats {
+            writeArray(count: 2 + SearchStats.fieldCount)
             write(search.node)
             write(search.name)
-            for number in search.work.numbers { write(number) }
+            for number in search.stats.fields { write(number) }
         }
         if let cursor = summary.cursor { write(cursor) } else { writeNil() }
     }
@@ -88,40 +88,40 @@ extension MsgpackReader {
             throw .invalid("a grep output mode")
         }
         query.output = output
-        guard let binary = GrepQuery.Binary(rawValue: try readUInt8()) else {
+        guard let binary = GrepQuery.BinaryMode(rawValue: try readUInt8()) else {
             throw .invalid("a mode for binary documents")
         }
         query.binary = binary
-        query.before = try readCount()
-        query.after = try readCount()
+        query.contextBefore = try readCount()
+        query.contextAfter = try readCount()
         query.keyPrefix = try readBytes()
-        guard query.keyPrefix.count <= Key.longest else {
-            throw .invalid("a key prefix of at most \(Key.longest) bytes")
+        guard query.keyPrefix.count <= Key.maxLength else {
+            throw .invalid("a key prefix of at most \(Key.maxLength) bytes")
         }
         query.limit = try readOptionalCount()
         query.limitPerDocument = try readOptionalCount()
         query.filter = try readDocumentFilter()
         if try !readNilIfPresent() { query.cursor = try readString() }
         query.maxBytes = try readOptionalCount()
-        query.maxAnswer = try readOptionalCount()
+        query.maxReplyBytes = try readOptionalCount()
         query.atLeast = try readSeen()
         return query
     }
 
-    private mutating func readSeen() throws(MsgpackError) -> [GrepQuery.Seen] {
+    private mutating func readSeen() throws(MsgpackError) -> [GrepQuery.KeyVersion] {
         let count = try readArrayCount()
-        guard count.isMultiple(of: 2), count / 2 <= GrepQuery.mostSeen else {
-            throw .invalid("at most \(GrepQuery.mostSeen) key-version pairs")
+        guard count.isMultiple(of: 2), count / 2 <= GrepQuery.maxKeyVersions else {
+            throw .invalid("at most \(GrepQuery.maxKeyVersions) key-version pairs")
         }
-        var seen: [GrepQuery.Seen] = []
+        var seen: [GrepQuery.KeyVersion] = []
         var bytes = 0
         for _ in 0..<count / 2 {
             let key = try readKey()
             bytes += key.bytes.count
-            guard bytes <= GrepQuery.mostSeenBytes else {
-                throw .invalid("keys totalling at most \(GrepQuery.mostSeenBytes) bytes")
+            guard bytes <= GrepQuery.maxKeyVersionBytes else {
+                throw .invalid("keys totalling at most \(GrepQuery.maxKeyVersionBytes) bytes")
             }
-            seen.append(GrepQuery.Seen(key, try readVersion()))
+            seen.append(GrepQuery.KeyVersion(key, try readVersion()))
         }
         return seen
     }
@@ -132,15 +132,15 @@ extension MsgpackReader {
         if try !readNilIfPresent() {
             filter.contentType = ContentType(rawValue: try readUInt8())
         }
-        if try enterSingleIfPresent() {
+        if try enterSingleElementArrayIfPresent() {
             filter.newerThan = .milliseconds(try readCount())
         } else {
             filter.notBefore = try readOptionalCount().map { WallTime(milliseconds: Int64($0)) }
         }
         if try !readNilIfPresent() { filter.jsonPath = try readString() }
-        guard filter.globs.count <= DocumentFilter.mostGlobs,
+        guard filter.globs.count <= DocumentFilter.maxGlobs,
             (filter.globs + [filter.jsonPath ?? ""]).allSatisfy({
-                $0.utf8.count <= DocumentFilter.longestText
+                $0.utf8.count <= DocumentFilter.maxTextLength
             })
         else { throw .invalid("a document filter within the glob count and length limits") }
         return filter
@@ -162,7 +162,7 @@ extension MsgpackReader {
     }
 
     private mutating func readLines() throws(MsgpackError) -> [DocumentHit.Line] {
-        guard let lines = LineBlock.lines(try readSlice()) else {
+        guard let lines = HitLineCodec.decode(try readSlice()) else {
             throw .invalid("a valid block of matching lines")
         }
         return lines
@@ -176,7 +176,7 @@ extension MsgpackReader {
         summary.limitReached = try readBool()
         summary.documentsSearched = try readUInt()
         summary.bytesSearched = try readUInt()
-        summary.searches = try readList { (reader) throws(MsgpackError) in
+        summary.nodeStats = try readList { (reader) throws(MsgpackError) in
             try reader.readNodeSearch()
         }
         if try !readNilIfPresent() { summary.cursor = try readString() }
@@ -185,19 +185,21 @@ extension MsgpackReader {
 
     /// Reads the bit set of reasons why a grep result is incomplete. Unknown bits are rejected,
     /// because ignoring them would make the result look more complete than it is.
-    private mutating func readReasons() throws(MsgpackError) -> Set<GrepSummary.Reason> {
+    private mutating func readReasons() throws(MsgpackError) -> Set<GrepSummary.IncompleteReason> {
         let bits = try readUInt8()
-        let reasons = GrepSummary.Reason.allCases
-        guard bits < 1 << reasons.count else { throw .invalid("known reasons for an incomplete result") }
+        let reasons = GrepSummary.IncompleteReason.allCases
+        guard bits < 1 << reasons.count else {
+            throw .invalid("known reasons for an incomplete result")
+        }
         return Set(reasons.filter { bits & 1 << $0.rawValue != 0 })
     }
 
-    private mutating func readNodeSearch() throws(MsgpackError) -> NodeSearch {
-        try enterArray(2 + SearchWork.count)
+    private mutating func readNodeSearch() throws(MsgpackError) -> NodeSearchStats {
+        try enterArray(2 + SearchStats.fieldCount)
         let (node, name) = (try readNodeID(), try readString())
         var numbers: [UInt64] = []
-        for _ in 0..<SearchWork.count { numbers.append(try readUInt()) }
-        return NodeSearch(node: node, name: name, work: SearchWork(numbers: numbers))
+        for _ in 0..<SearchStats.fieldCount { numbers.append(try readUInt()) }
+        return NodeSearchStats(node: node, name: name, stats: SearchStats(fields: numbers))
     }
 
     /// Reads a list of partitions, which must be strictly ascending.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-extension Hello {
+extension HandshakeHello {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
         writer.writeArray(count: 8)
@@ -16,7 +16,7 @@ extension Hello {
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
             try reader.enterArray(8)
             let lowest = try reader.readUInt16()
             let highest = try reader.readUInt16()
@@ -24,7 +24,7 @@ extension Hello {
             guard let role = Role(rawValue: try reader.readUInt8()) else {
                 throw .invalid("a client or node role")
             }
-            return Hello(
+            return HandshakeHello(
                 protocols: lowest...highest, role: role, cluster: try reader.readString(),
                 clusterID: try reader.readOptionalNodeID(),
                 node: try reader.readOptionalNodeID(), bootEpoch: try reader.readUInt(),
@@ -33,38 +33,42 @@ extension Hello {
     }
 }
 
-extension Welcome {
+extension HandshakeWelcome {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
-        let tellsOfMemory = protocolVersion >= ProtocolVersion.batchesOfClients
-        writer.writeArray(count: tellsOfMemory ? 7 : 6)
+        let hasMemoryFlag = protocolVersion >= ProtocolVersion.clientBatches
+        writer.writeArray(count: hasMemoryFlag ? 7 : 6)
         writer.write(UInt64(protocolVersion))
         writer.write(cluster)
         writer.write(clusterID)
         writer.write(node)
         writer.write(name)
         writer.write(epoch)
-        if tellsOfMemory { writer.write(keepsAllInMemory) }
+        if hasMemoryFlag { writer.write(keepsAllInMemory) }
         return writer.bytes
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
             let count = try reader.readArrayCount()
-            guard count == 6 || count == 7 else { throw .invalid("a handshake reply with 6 or 7 fields") }
-            var welcome = Welcome(
+            guard count == 6 || count == 7 else {
+                throw .invalid("a handshake reply with 6 or 7 fields")
+            }
+            var welcome = HandshakeWelcome(
                 protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
                 clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
                 name: try reader.readString(), epoch: try reader.readUInt())
-            guard (count == 7) == (welcome.protocolVersion >= ProtocolVersion.batchesOfClients)
-            else { throw .invalid("a handshake reply whose field count matches its protocol version") }
+            guard (count == 7) == (welcome.protocolVersion >= ProtocolVersion.clientBatches)
+            else {
+                throw .invalid("a handshake reply whose field count matches its protocol version")
+            }
             if count == 7 { welcome.keepsAllInMemory = try reader.readBool() }
             return welcome
         }
     }
 }
 
-extension Refused {
+extension HandshakeRejection {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
         writer.write(failure)
@@ -72,8 +76,8 @@ extension Refused {
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
-            Refused(try reader.readFailure())
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
+            HandshakeRejection(try reader.readFailure())
         }
     }
 }

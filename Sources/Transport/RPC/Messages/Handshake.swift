@@ -7,13 +7,13 @@ package enum ProtocolVersion {
     package static let supported: ClosedRange<UInt16> = 3...6
     /// The first version in which replicas return the values of many keys in one frame and track
     /// the partitions in which they may have missed writes.
-    package static let sendsValues: UInt16 = 4
+    package static let batchedValueReads: UInt16 = 4
     /// The first version in which the header clock of a forwarded atomic command is no earlier than
     /// the time it was sent, so the receiver can compute the command's age.
-    package static let datesOperations: UInt16 = 5
+    package static let timestampedForwarding: UInt16 = 5
     /// The first version in which a client may batch reads or writes into one frame, and the
     /// handshake reply states whether the node keeps all values in memory.
-    package static let batchesOfClients: UInt16 = 6
+    package static let clientBatches: UInt16 = 6
 
     /// Returns the highest version in both ranges, or nil if the ranges do not overlap.
     package static func common(
@@ -26,7 +26,7 @@ package enum ProtocolVersion {
     /// Returns the supported versions up to `common`, the highest version that all members support.
     /// Returns all supported versions if `common` is unknown or unsupported, as when a member is
     /// too old.
-    package static func spoken(
+    package static func usable(
         among common: UInt16?, of supported: ClosedRange<UInt16> = supported
     ) -> ClosedRange<UInt16> {
         guard let common, supported.contains(common) else { return supported }
@@ -36,7 +36,7 @@ package enum ProtocolVersion {
 
 /// The first message on an RPC connection. It identifies the connecting client or node and the
 /// cluster that it expects to reach.
-package struct Hello: Hashable, Sendable {
+package struct HandshakeHello: Hashable, Sendable {
     /// Whether the connecting side is a client or another node.
     package enum Role: UInt8, Sendable {
         case client = 0
@@ -71,7 +71,7 @@ package struct Hello: Hashable, Sendable {
 }
 
 /// The reply that accepts a `HandshakeHello` and identifies the accepting node.
-package struct Welcome: Hashable, Sendable {
+package struct HandshakeWelcome: Hashable, Sendable {
     /// The negotiated protocol version, used for the rest of the connection.
     package var protocolVersion: UInt16
     package var cluster: String
@@ -100,7 +100,7 @@ package struct Welcome: Hashable, Sendable {
 }
 
 /// The reply that rejects a `HandshakeHello` and ends the connection.
-package struct Refused: Hashable, Sendable {
+package struct HandshakeRejection: Hashable, Sendable {
     package var failure: Failure
 
     package init(_ failure: Failure) { self.failure = failure }
@@ -109,11 +109,11 @@ package struct Refused: Hashable, Sendable {
     /// both cluster names, and both IDs if the names are equal.
     package static func wrongCluster(
         ours: String, oursID: NodeID?, theirs: String, theirsID: NodeID?
-    ) -> Refused {
+    ) -> HandshakeRejection {
         let idsDiffer = ours == theirs
         let our = name(ours, idsDiffer ? oursID : nil)
         let their = name(theirs, idsDiffer ? theirsID : nil)
-        return Refused(
+        return HandshakeRejection(
             Failure(
                 .wrongCluster,
                 "this node belongs to cluster \(our), the caller expected cluster \(their)"))
@@ -123,8 +123,8 @@ package struct Refused: Hashable, Sendable {
     /// both version ranges.
     package static func unsupportedProtocol(
         ours: ClosedRange<UInt16>, theirs: ClosedRange<UInt16>
-    ) -> Refused {
-        Refused(
+    ) -> HandshakeRejection {
+        HandshakeRejection(
             Failure(
                 .unsupportedProtocol,
                 "this node supports protocol versions \(ours.lowerBound) to"

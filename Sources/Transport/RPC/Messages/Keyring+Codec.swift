@@ -6,7 +6,7 @@ extension MsgpackWriter {
     package mutating func write(_ request: KeyringRequest) {
         switch request {
         case .list: writeNil()
-        case .change(let letter): write(binary: letter)
+        case .change(let envelope): write(binary: envelope)
         }
     }
 
@@ -18,7 +18,7 @@ extension MsgpackWriter {
             writeArray(count: 4)
             write(node.id)
             write(node.name)
-            write(node.standing.rawValue)
+            write(node.state.rawValue)
             if let ring = node.ring { write(ring) } else { writeNil() }
         }
     }
@@ -35,11 +35,11 @@ extension MsgpackWriter {
 extension MsgpackReader {
     package mutating func readKeyringRequest() throws(MsgpackError) -> KeyringRequest {
         if try readNilIfPresent() { return .list }
-        let letter = try readBytes()
-        guard letter.count <= KeyringLetter.longest else {
-            throw .invalid("a keyring envelope of at most \(KeyringLetter.longest) bytes")
+        let envelope = try readBytes()
+        guard envelope.count <= KeyringEnvelope.maxSize else {
+            throw .invalid("a keyring envelope of at most \(KeyringEnvelope.maxSize) bytes")
         }
-        return .change(letter)
+        return .change(envelope)
     }
 
     package mutating func readKeyringReport() throws(MsgpackError) -> KeyringReport {
@@ -49,15 +49,15 @@ extension MsgpackReader {
             nodes: try readList { (reader) throws(MsgpackError) in try reader.readKeyringNode() })
     }
 
-    private mutating func readKeyringNode() throws(MsgpackError) -> KeyringReport.Node {
+    private mutating func readKeyringNode() throws(MsgpackError) -> KeyringReport.NodeStatus {
         try enterArray(4)
         let id = try readNodeID()
         let name = try readString()
-        guard let standing = KeyringReport.Standing(rawValue: try readString()) else {
+        guard let status = KeyringReport.SyncState(rawValue: try readString()) else {
             throw .invalid("a node's keyring status")
         }
-        return KeyringReport.Node(
-            id: id, name: name, standing: standing,
+        return KeyringReport.NodeStatus(
+            id: id, name: name, state: status,
             ring: try readNilIfPresent() ? nil : try readKeyring())
     }
 

@@ -8,7 +8,7 @@ extension MsgpackWriter {
         } else {
             writeNil()
         }
-        write(request.starts)
+        write(request.startsRepair)
     }
 
     package mutating func write(_ report: RepairReport) {
@@ -19,8 +19,8 @@ extension MsgpackWriter {
         ] {
             write(UInt64(count))
         }
-        write(age: report.oldestClean)
-        write(age: report.oldestProof)
+        write(age: report.maxTimeSinceInSync)
+        write(age: report.maxTimeSinceReplicated)
         for count in [
             report.rounds, report.exchanges, report.differences, report.applied,
             report.sentBytes, report.receivedBytes,
@@ -44,22 +44,22 @@ extension MsgpackReader {
             }
             request.partition = Partition(number: number)
         }
-        request.starts = try readBool()
+        request.startsRepair = try readBool()
         return request
     }
 
     package mutating func readRepairReport() throws(MsgpackError) -> RepairReport {
         try enterArray(15)
         var report = RepairReport()
-        report.partitions = try readSmall()
-        report.unreachable = try readSmall()
-        report.dirty = try readSmall()
-        report.differing = try readSmall()
-        report.recovering = try readSmall()
-        report.running = try readSmall()
-        report.hints = try readSmall()
-        report.oldestClean = try readAge()
-        report.oldestProof = try readAge()
+        report.partitions = try readUInt32Count()
+        report.unreachable = try readUInt32Count()
+        report.dirty = try readUInt32Count()
+        report.differing = try readUInt32Count()
+        report.recovering = try readUInt32Count()
+        report.running = try readUInt32Count()
+        report.hints = try readUInt32Count()
+        report.maxTimeSinceInSync = try readAge()
+        report.maxTimeSinceReplicated = try readAge()
         report.rounds = try readUInt()
         report.exchanges = try readUInt()
         report.differences = try readUInt()
@@ -77,7 +77,7 @@ extension MsgpackReader {
     }
 
     /// Reads a count that must be below 2³².
-    private mutating func readSmall() throws(MsgpackError) -> Int {
+    private mutating func readUInt32Count() throws(MsgpackError) -> Int {
         guard let count = UInt32(exactly: try readUInt()) else { throw .invalid("a 32-bit count") }
         return Int(count)
     }

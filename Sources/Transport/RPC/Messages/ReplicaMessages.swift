@@ -27,22 +27,22 @@ package struct WriteMessage {
     ///
     /// - Parameter replies: The encoded replies of atomic commands. Ignored unless the write has a
     ///   ballot.
-    package func encoded(with record: [UInt8], answers: [UInt8] = []) -> [UInt8] {
-        let answers = ballot == nil ? [] : answers
-        var body = ByteWriter(capacity: Self.size + answers.count + record.count)
+    package func encoded(with record: [UInt8], replies: [UInt8] = []) -> [UInt8] {
+        let replies = ballot == nil ? [] : replies
+        var body = ByteWriter(capacity: Self.size + replies.count + record.count)
         let version = ballot ?? expected
         let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : 0
-        body.write(kind | UInt64(answers.count) << 8)
+        body.write(kind | UInt64(replies.count) << 8)
         body.write(version?.clock.rawValue ?? 0)
         body.write(version?.origin ?? 0)
-        body.write(raw: answers)
+        body.write(raw: replies)
         body.write(raw: record)
         return body.bytes
     }
 
     /// Returns the saved atomic command replies in `body`, which `decode` must already have
     /// accepted.
-    package static func answers(in body: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+    package static func replies(in body: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         let count = Int(truncatingIfNeeded: body.word(at: 0) >> 8)
         return UnsafeRawBufferPointer(rebasing: body[size..<size + count])
     }
@@ -55,18 +55,18 @@ package struct WriteMessage {
         guard body.count > size else { return nil }
         let version = body.version(at: 8)
         let message: WriteMessage
-        let head = body.word(at: 0)
-        let answers = head >> 8
-        guard answers < UInt64(body.count - size), answers == 0 || head & 0xff == 2 else {
+        let header = body.word(at: 0)
+        let replies = header >> 8
+        guard replies < UInt64(body.count - size), replies == 0 || header & 0xff == 2 else {
             return nil
         }
-        switch head & 0xff {
+        switch header & 0xff {
         case 0: message = WriteMessage()
         case 1: message = WriteMessage(expected: version)
         case 2: message = WriteMessage(ballot: version)
         default: return nil
         }
-        return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(answers))...]))
+        return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(replies))...]))
     }
 }
 
@@ -80,10 +80,10 @@ package struct WriteReplyMessage {
         let (code, first, second): (UInt64, UInt64, UInt64) =
             switch reply {
             case .accepted: (0, 0, 0)
-            case .held: (6, 0, 0)
+            case .acceptedWhileRecovering: (6, 0, 0)
             case .superseded(let version): (1, version.clock.rawValue, version.origin)
-            case .forgotten(let version): (7, version.clock.rawValue, version.origin)
-            case .fenced(let clock, let isNew): (2, clock.rawValue, isNew ? 0 : 1)
+            case .supersededMayHaveHeld(let version): (7, version.clock.rawValue, version.origin)
+            case .belowHorizon(let clock, let isNew): (2, clock.rawValue, isNew ? 0 : 1)
             case .notOwner(let epoch): (3, epoch, 0)
             case .overloaded: (4, 0, 0)
             case .promised: (8, 0, 0)
@@ -105,13 +105,13 @@ package struct WriteReplyMessage {
         case 0: reply = .accepted
         case 1: reply = .superseded(body.version(at: 8))
         case 2:
-            reply = .fenced(
-                HybridClock(rawValue: body.word(at: 8)), isNew: body.word(at: 16) == 0)
+            reply = .belowHorizon(
+                HybridClock(rawValue: body.word(at: 8)), wasNeverHeld: body.word(at: 16) == 0)
         case 3: reply = .notOwner(epoch: body.word(at: 8))
         case 4: reply = .overloaded
         case 5: reply = .refused(Self.reason(body.word(at: 8)))
-        case 6: reply = .held
-        case 7: reply = .forgotten(body.version(at: 8))
+        case 6: reply = .acceptedWhileRecovering
+        case 7: reply = .supersededMayHaveHeld(body.version(at: 8))
         case 8: reply = .promised
         default: return nil
         }
@@ -128,7 +128,7 @@ package struct WriteReplyMessage {
 
 /// The body of a `read` frame: an 8-byte flag that requests the value, then the key.
 package enum ReadMessage {
-    package static let headSize = 8
+    package static let headerSize = 8
 
     package static func encoded(wantsValue: Bool, key: [UInt8]) -> [UInt8] {
         var body = ByteWriter(capacity: 8 + key.count)
@@ -140,7 +140,7 @@ package enum ReadMessage {
     package static func decode(
         _ body: UnsafeRawBufferPointer
     ) -> (wantsValue: Bool, key: UnsafeRawBufferPointer)? {
-        guard body.count > 8, body.count <= 8 + Key.longest, body.word(at: 0) <= 1 else {
+        guard body.count > 8, body.count <= 8 + Key.maxLength, body.word(at: 0) <= 1 else {
             return nil
         }
         return (body.word(at: 0) == 1, UnsafeRawBufferPointer(rebasing: body[8...]))
@@ -158,25 +158,27 @@ package struct PromiseMessage: Hashable, Sendable {
     package var wantsValue = false
     /// The transaction for which the promise is an intent. Other proposers must learn that
     /// transaction's outcome before they preempt the promise.
-    package var program: CommitRecord.ID?
+    package var transaction: CommitRecord.ID?
 
-    package init(_ ballot: Version, wantsValue: Bool = false, for program: CommitRecord.ID? = nil) {
+    package init(
+        _ ballot: Version, wantsValue: Bool = false, for transaction: CommitRecord.ID? = nil
+    ) {
         self.ballot = ballot
         self.wantsValue = wantsValue
-        self.program = program
+        self.transaction = transaction
     }
 
-    private static let headSize = 24
+    private static let headerSize = 24
 
     package func encoded(key: [UInt8]) -> [UInt8] {
-        var body = ByteWriter(capacity: 2 * Self.headSize + key.count)
-        body.write(UInt64((wantsValue ? 1 : 0) | (program == nil ? 0 : 2)))
+        var body = ByteWriter(capacity: 2 * Self.headerSize + key.count)
+        body.write(UInt64((wantsValue ? 1 : 0) | (transaction == nil ? 0 : 2)))
         body.write(ballot.clock.rawValue)
         body.write(ballot.origin)
-        if let program {
-            body.write(program.word)
-            body.write(program.ballot.clock.rawValue)
-            body.write(program.ballot.origin)
+        if let transaction {
+            body.write(transaction.packed)
+            body.write(transaction.ballot.clock.rawValue)
+            body.write(transaction.ballot.origin)
         }
         body.write(raw: key)
         return body.bytes
@@ -185,28 +187,29 @@ package struct PromiseMessage: Hashable, Sendable {
     package static func decode(
         _ body: UnsafeRawBufferPointer
     ) -> (PromiseMessage, key: UnsafeRawBufferPointer)? {
-        guard body.count > headSize, body.word(at: 0) < 4 else { return nil }
+        guard body.count > headerSize, body.word(at: 0) < 4 else { return nil }
         let flags = body.word(at: 0)
-        let head = flags & 2 == 0 ? headSize : 2 * headSize
-        guard body.count > head, body.count <= head + Key.longest else { return nil }
+        let header = flags & 2 == 0 ? headerSize : 2 * headerSize
+        guard body.count > header, body.count <= header + Key.maxLength else { return nil }
         var message = PromiseMessage(body.version(at: 8), wantsValue: flags & 1 != 0)
         if flags & 2 != 0 {
-            message.program = CommitRecord.ID(word: body.word(at: 24), ballot: body.version(at: 32))
-            guard message.program != nil else { return nil }
+            message.transaction = CommitRecord.ID(
+                packed: body.word(at: 24), ballot: body.version(at: 32))
+            guard message.transaction != nil else { return nil }
         }
-        return (message, UnsafeRawBufferPointer(rebasing: body[head...]))
+        return (message, UnsafeRawBufferPointer(rebasing: body[header...]))
     }
 }
 
 /// The body of a `missedWrite` frame: it reports that `owner` appears to lack this version of
 /// `key`, so that the receiver, which holds the version, stores a hint (H1). The layout is a
 /// 32-byte header, then the key. There is no reply.
-package struct MissedMessage: Hashable, Sendable {
+package struct MissedWriteMessage: Hashable, Sendable {
     package var owner: NodeID
     package var version: Version
     package var key: Key
 
-    private static let headSize = 32
+    private static let headerSize = 32
 
     package init(owner: NodeID, version: Version, key: Key) {
         self.owner = owner
@@ -215,7 +218,7 @@ package struct MissedMessage: Hashable, Sendable {
     }
 
     package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: Self.headSize + key.bytes.count)
+        var body = ByteWriter(capacity: Self.headerSize + key.bytes.count)
         body.write(owner.high)
         body.write(owner.low)
         body.write(version.clock.rawValue)
@@ -225,11 +228,11 @@ package struct MissedMessage: Hashable, Sendable {
     }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
-        let longest = Self.headSize + Key.longest
-        guard body.count > Self.headSize, body.count <= longest else { return nil }
+        let maxSize = Self.headerSize + Key.maxLength
+        guard body.count > Self.headerSize, body.count <= maxSize else { return nil }
         owner = NodeID(high: body.word(at: 0), low: body.word(at: 8))
         version = body.version(at: 16)
-        key = Key(Array(body[Self.headSize...]))
+        key = Key(Array(body[Self.headerSize...]))
     }
 }
 
@@ -240,62 +243,62 @@ package struct MissedMessage: Hashable, Sendable {
 /// absent, the version field carries the timestamp up to which all replicas are known to have
 /// agreed.
 package struct ReadReplyMessage {
-    package var answer: ReadAnswer?
+    package var reply: ReplicaReadReply?
 
     package func encoded() -> [UInt8] {
-        guard let answer else { return Self.head(code: 0, .absent()) }
-        guard let record = answer.record else { return Self.head(code: 1, answer) }
-        return Self.head(code: 2, answer) + record.encoded()
+        guard let reply else { return Self.header(code: 0, .absent()) }
+        guard let record = reply.record else { return Self.header(code: 1, reply) }
+        return Self.header(code: 2, reply) + record.encoded()
     }
 
     /// Encodes a reply with a record that is already in the storage format.
     package static func encoded(
-        _ answer: ReadAnswer, with record: UnsafeRawBufferPointer
+        _ reply: ReplicaReadReply, with record: UnsafeRawBufferPointer
     ) -> [UInt8] {
         var body = ByteWriter(capacity: 24 + record.count)
-        write(code: 2, answer, to: &body)
+        write(code: 2, reply, to: &body)
         body.write(raw: record)
         return body.bytes
     }
 
-    private static func head(code: UInt64, _ answer: ReadAnswer) -> [UInt8] {
+    private static func header(code: UInt64, _ reply: ReplicaReadReply) -> [UInt8] {
         var body = ByteWriter(capacity: 24)
-        write(code: code, answer, to: &body)
+        write(code: code, reply, to: &body)
         return body.bytes
     }
 
-    private static func write(code: UInt64, _ answer: ReadAnswer, to body: inout ByteWriter) {
-        body.write(code | UInt64(answer.state.rawValue) << 8 | (answer.isRecovering ? 1 << 16 : 0))
-        let clock = answer.state == .absent ? answer.settled : answer.version.clock
+    private static func write(code: UInt64, _ reply: ReplicaReadReply, to body: inout ByteWriter) {
+        body.write(code | UInt64(reply.state.rawValue) << 8 | (reply.isRecovering ? 1 << 16 : 0))
+        let clock = reply.state == .absent ? reply.stablePoint : reply.version.clock
         body.write(clock.rawValue)
-        body.write(answer.version.origin)
+        body.write(reply.version.origin)
     }
 
-    package init(_ answer: ReadAnswer?) { self.answer = answer }
+    package init(_ reply: ReplicaReadReply?) { self.reply = reply }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count >= 24 else { return nil }
-        let head = body.word(at: 0)
-        guard head >> 17 == 0,
-            let state = ReadAnswer.State(rawValue: UInt8(truncatingIfNeeded: head >> 8))
+        let header = body.word(at: 0)
+        guard header >> 17 == 0,
+            let state = ReplicaReadReply.State(rawValue: UInt8(truncatingIfNeeded: header >> 8))
         else { return nil }
-        let (version, isRecovering) = (body.version(at: 8), head & 1 << 16 != 0)
-        var answer = ReadAnswer(version: version, state: state, isRecovering: isRecovering)
+        let (version, isRecovering) = (body.version(at: 8), header & 1 << 16 != 0)
+        var reply = ReplicaReadReply(version: version, state: state, isRecovering: isRecovering)
         if state == .absent {
             guard version.origin == 0 else { return nil }
-            answer = .absent(settled: version.clock, isRecovering: isRecovering)
+            reply = .absent(stablePoint: version.clock, isRecovering: isRecovering)
         }
-        switch (head & 0xff, body.count) {
-        case (0, 24): self.answer = nil
-        case (1, 24): self.answer = answer
+        switch (header & 0xff, body.count) {
+        case (0, 24): self.reply = nil
+        case (1, 24): self.reply = reply
         case (2, _):
             let bytes = UnsafeRawBufferPointer(rebasing: body[24...])
-            guard let record = Record(decoding: bytes.bytes), record.version == answer.version,
+            guard let record = Record(decoding: bytes.bytes), record.version == reply.version,
                 state != .absent, state != .evicted,
                 (record.kind == .tombstone) == (state == .tombstone)
             else { return nil }
-            answer.record = record
-            self.answer = answer
+            reply.record = record
+            self.reply = reply
         default: return nil
         }
     }
@@ -314,7 +317,7 @@ extension IOBuffer {
 
     /// Appends a `read` frame for `key`.
     package mutating func appendRead(_ header: FrameHeader, wantsValue: Bool, key: [UInt8]) {
-        reserve(FrameHeader.size + ReadMessage.headSize + key.count)
+        reserve(FrameHeader.size + ReadMessage.headerSize + key.count)
         let mark = beginFrame()
         append(word: wantsValue ? 1 : 0)
         append(key)

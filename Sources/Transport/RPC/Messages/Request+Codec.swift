@@ -4,7 +4,7 @@ package import GrepvineDistCore
 /// values in order, except that the consistency level directly follows the key.
 extension Request {
     /// The wire code of each `Request` case.
-    fileprivate enum Verb: UInt8 {
+    fileprivate enum Opcode: UInt8 {
         case get = 1
         case set = 2
         case delete = 3
@@ -20,15 +20,15 @@ extension Request {
         case repair = 13
         case chaos = 14
         case condition = 15
-        case operate = 16
+        case atomic = 16
         case flush = 17
 
         /// The length of the request's msgpack array, including the opcode.
-        var elements: Int {
+        var elementCount: Int {
             switch self {
             case .get, .delete, .expire: 4
             case .set: 7
-            case .operate: 3
+            case .atomic: 3
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
             case .topology, .members, .settings, .condition, .flush: 1
             }
@@ -60,11 +60,11 @@ extension Request {
         case .expire(let key, let expiration, let level):
             writer.begin(.expire, key, level)
             writer.write(expiration)
-        case .operate(let key, let operation):
-            writer.begin(.operate)
+        case .atomic(let key, let command):
+            writer.begin(.atomic)
             writer.write(key)
-            writer.writeArray(count: operation.words.count)
-            for word in operation.words { writer.write(binary: word) }
+            writer.writeArray(count: command.arguments.count)
+            for argument in command.arguments { writer.write(binary: argument) }
         case .grep(let query):
             writer.begin(.grep)
             writer.write(query)
@@ -77,7 +77,7 @@ extension Request {
         case .members: writer.begin(.members)
         case .settings: writer.begin(.settings)
         case .flush: writer.begin(.flush)
-        case .condition: writer.begin(.condition)
+        case .health: writer.begin(.condition)
         case .keyring(let request):
             writer.begin(.keyring)
             writer.write(request)
@@ -91,20 +91,20 @@ extension Request {
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
             try Request(from: &reader)
         }
     }
 
     private init(from reader: inout MsgpackReader) throws(MsgpackError) {
         let count = try reader.readArrayCount()
-        guard let operation = Verb(rawValue: try reader.readUInt8()) else {
+        guard let opcode = Opcode(rawValue: try reader.readUInt8()) else {
             throw .invalid("a request opcode")
         }
-        guard count == operation.elements else {
-            throw .invalid("an array of \(operation.elements) elements")
+        guard count == opcode.elementCount else {
+            throw .invalid("an array of \(opcode.elementCount) elements")
         }
-        switch operation {
+        switch opcode {
         case .get:
             self = .get(
                 try reader.readKey(), try reader.readConsistency(),
@@ -118,10 +118,10 @@ extension Request {
             let key = try reader.readKey()
             let level = try reader.readConsistency()
             self = .expire(key, try reader.readExpiration(), level)
-        case .operate:
-            self = .operate(
+        case .atomic:
+            self = .atomic(
                 try reader.readKey(),
-                Operation(
+                AtomicCommand(
                     try reader.readList { (reader) throws(MsgpackError) in
                         try reader.readBytes()
                     }))
@@ -133,7 +133,7 @@ extension Request {
         case .explain: self = .explain(try reader.readKey())
         case .settings: self = .settings
         case .flush: self = .flush
-        case .condition: self = .condition
+        case .condition: self = .health
         case .keyring: self = .keyring(try reader.readKeyringRequest())
         case .repair: self = .repair(try reader.readRepairRequest())
         case .chaos: self = .chaos(try reader.readChaosRequest())
@@ -152,21 +152,21 @@ extension Request {
 }
 
 extension MsgpackWriter {
-    fileprivate mutating func begin(_ operation: Request.Verb) {
-        writeArray(count: operation.elements)
-        write(UInt64(operation.rawValue))
+    fileprivate mutating func begin(_ opcode: Request.Opcode) {
+        writeArray(count: opcode.elementCount)
+        write(UInt64(opcode.rawValue))
     }
 
     fileprivate mutating func begin(
-        _ operation: Request.Verb, _ key: Key, _ level: Consistency?
+        _ opcode: Request.Opcode, _ key: Key, _ level: Consistency?
     ) {
-        begin(operation)
+        begin(opcode)
         write(key)
         write(level)
     }
 
-    fileprivate mutating func begin(_ operation: Request.Verb, _ stream: UInt64) {
-        begin(operation)
+    fileprivate mutating func begin(_ opcode: Request.Opcode, _ stream: UInt64) {
+        begin(opcode)
         write(stream)
     }
 }

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 /// The wire encoding of `Response`: a two-element msgpack array of the case's tag and its payload.
 extension Response {
     /// The wire code of each `Response` case.
-    fileprivate enum Shape: UInt8 {
+    fileprivate enum Tag: UInt8 {
         case entry = 1
         case written = 2
         case hits = 3
@@ -16,7 +16,7 @@ extension Response {
         case repair = 10
         case chaos = 11
         case condition = 12
-        case operated = 13
+        case commandReply = 13
     }
 
     package func encoded() -> [UInt8] {
@@ -35,8 +35,8 @@ extension Response {
         case .written(let receipt):
             writer.begin(.written)
             writer.write(receipt)
-        case .operated(let reply, let version):
-            writer.begin(.operated)
+        case .atomic(let reply, let version):
+            writer.begin(.commandReply)
             writer.writeArray(count: 2)
             writer.write(reply)
             writer.write(version)
@@ -66,7 +66,7 @@ extension Response {
         case .chaos(let report):
             writer.begin(.chaos)
             writer.write(report)
-        case .condition(let condition):
+        case .health(let condition):
             writer.begin(.condition)
             writer.write(condition)
         case .failure(let failure):
@@ -76,22 +76,22 @@ extension Response {
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeWhole(bytes) { (reader) throws(MsgpackError) in
+        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
             try reader.enterArray(2)
-            guard let shape = Shape(rawValue: try reader.readUInt8()) else {
+            guard let tag = Tag(rawValue: try reader.readUInt8()) else {
                 throw .invalid("a response tag")
             }
-            return try Response(shape, from: &reader)
+            return try Response(tag, from: &reader)
         }
     }
 
-    private init(_ shape: Shape, from reader: inout MsgpackReader) throws(MsgpackError) {
-        switch shape {
+    private init(_ tag: Tag, from reader: inout MsgpackReader) throws(MsgpackError) {
+        switch tag {
         case .entry: self = .entry(try reader.readNilIfPresent() ? nil : try reader.readEntry())
         case .written: self = .written(try reader.readReceipt())
-        case .operated:
+        case .commandReply:
             try reader.enterArray(2)
-            self = .operated(try reader.readOperationReply(), try reader.readVersion())
+            self = .atomic(try reader.readCommandReply(), try reader.readVersion())
         case .hits: self = .hits(try reader.readGrepBatch())
         case .topology: self = .topology(try reader.readTopology())
         case .members:
@@ -108,16 +108,16 @@ extension Response {
         case .keyring: self = .keyring(try reader.readKeyringReport())
         case .repair: self = .repair(try reader.readRepairReport())
         case .chaos: self = .chaos(try reader.readChaosReport())
-        case .condition: self = .condition(try reader.readNodeCondition())
+        case .condition: self = .health(try reader.readNodeCondition())
         case .failure: self = .failure(try reader.readFailure())
         }
     }
 }
 
 extension MsgpackWriter {
-    fileprivate mutating func begin(_ shape: Response.Shape) {
+    fileprivate mutating func begin(_ tag: Response.Tag) {
         writeArray(count: 2)
-        write(UInt64(shape.rawValue))
+        write(UInt64(tag.rawValue))
     }
 
     package mutating func write(_ entry: Entry) {

@@ -12,24 +12,24 @@ extension MsgpackWriter {
         write(status.liveness.rawValue)
         write(status.incarnation)
         write(status.bootEpoch)
-        write(count: status.partitions)
-        write(count: status.recovering)
+        write(count: status.ownedPartitions)
+        write(count: status.recoveringPartitions)
         write(count: status.accusers)
-        write(optional: status.roundTrip.map(Self.microseconds))
-        write(optional: status.callTime.map(Self.microseconds))
+        write(optional: status.roundTripTime.map(Self.microseconds))
+        write(optional: status.requestLatency.map(Self.microseconds))
         write(status.isAvoided)
         let offset = status.clockOffset?.wholeMilliseconds
         write(optional: offset.map { Int(clamping: $0.magnitude) })
         write(offset ?? 0 < 0)
-        write(UInt64(status.protocols.lowerBound))
-        write(UInt64(status.protocols.upperBound))
+        write(UInt64(status.protocolVersions.lowerBound))
+        write(UInt64(status.protocolVersions.upperBound))
     }
 
     private static func microseconds(_ time: Duration) -> Int {
         max(0, Int(time.wholeNanoseconds / 1000))
     }
 
-    package mutating func write(_ explanation: Explanation) {
+    package mutating func write(_ explanation: KeyPlacement) {
         writeArray(count: 6)
         write(explanation.key)
         write(UInt64(explanation.slot.number))
@@ -55,23 +55,23 @@ extension MsgpackReader {
             id: try readNodeID(), name: try readString(), address: try readAddress(),
             respPort: try readUInt16(), httpPort: try readUInt16(), zone: try readString(),
             liveness: try readLiveness(), incarnation: try readUInt(), bootEpoch: try readUInt(),
-            partitions: try readCount(), recovering: try readCount())
+            ownedPartitions: try readCount(), recoveringPartitions: try readCount())
         status.accusers = try readCount()
-        status.roundTrip = try readOptionalCount().map { .microseconds($0) }
-        status.callTime = try readOptionalCount().map { .microseconds($0) }
+        status.roundTripTime = try readOptionalCount().map { .microseconds($0) }
+        status.requestLatency = try readOptionalCount().map { .microseconds($0) }
         status.isAvoided = try readBool()
         let offset = try readOptionalCount()
         let isBehind = try readBool()
         status.clockOffset = offset.map { .milliseconds(isBehind ? -$0 : $0) }
         let (lowest, highest) = (try readUInt16(), try readUInt16())
         guard lowest <= highest else { throw .invalid("a range of protocol versions") }
-        status.protocols = lowest...highest
+        status.protocolVersions = lowest...highest
         return status
     }
 
-    package mutating func readExplanation() throws(MsgpackError) -> Explanation {
+    package mutating func readExplanation() throws(MsgpackError) -> KeyPlacement {
         try enterArray(6)
-        return Explanation(
+        return KeyPlacement(
             key: try readKey(), slot: Slot(number: try readNumber(below: Slot.count)),
             partition: Partition(number: try readNumber(below: Partition.count)),
             epoch: try readUInt(),

@@ -9,7 +9,7 @@ extension MsgpackWriter {
         write(count: topology.replicas)
         writeArray(count: topology.members.count)
         for member in topology.members { write(member) }
-        write(binary: Packed.bytes(topology.ownerTable))
+        write(binary: PackedUInt16.encode(topology.ownerTable))
     }
 
     package mutating func write(_ member: Member) {

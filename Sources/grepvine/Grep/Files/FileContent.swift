@@ -8,11 +8,11 @@ final class FileContent {
     deinit { buffer.deallocate() }
 
     /// Calls `body` with the entire contents of the file. The bytes are valid until `body` returns.
-    func withBytes<Answer>(
-        of path: [UInt8], size: Int, _ body: (UnsafeRawBufferPointer) throws -> Answer
-    ) throws -> Answer {
+    func withBytes<Value>(
+        of path: [UInt8], size: Int, _ body: (UnsafeRawBufferPointer) throws -> Value
+    ) throws -> Value {
         let file = path.withPath { open($0, O_RDONLY | O_CLOEXEC) }
-        guard file >= 0 else { throw FileBytes.Refusal(reason: systemError) }
+        guard file >= 0 else { throw FileReader.ReadError(reason: systemError) }
         defer { close(file) }
         // Only large files are mapped. The others are read to the end, because files in `/proc`
         // report size 0 and regular files may grow.
@@ -28,7 +28,7 @@ final class FileContent {
 
     /// Releases the resident pages of a mapped file before offset `end`. They are faulted in again
     /// if accessed.
-    static func forget(_ bytes: UnsafeRawBufferPointer, upTo end: Int) {
+    static func releasePages(_ bytes: UnsafeRawBufferPointer, upTo end: Int) {
         let page = Int(getpagesize())
         guard let start = bytes.baseAddress, Int(bitPattern: start) % page == 0 else { return }
         madvise(UnsafeMutableRawPointer(mutating: start), end / page * page, MADV_DONTNEED)
@@ -38,18 +38,19 @@ final class FileContent {
         var count = 0
         while true {
             if count == buffer.count { try grow() }
-            let got = read(file, buffer.baseAddress! + count, buffer.count - count)
-            if got < 0, errno == EINTR { continue }
-            guard got >= 0 else { throw FileBytes.Refusal(reason: systemError) }
-            if got == 0 { return count }
-            count += got
+            let bytesRead = read(file, buffer.baseAddress! + count, buffer.count - count)
+            if bytesRead < 0, errno == EINTR { continue }
+            guard bytesRead >= 0 else { throw FileReader.ReadError(reason: systemError) }
+            if bytesRead == 0 { return count }
+            count += bytesRead
         }
     }
 
     private func grow() throws {
-        guard buffer.count < FileBytes.largest else {
-            throw FileBytes.Refusal(
-                reason: "file size exceeds the limit of \(ByteText.text(FileBytes.largest))")
+        guard buffer.count < FileReader.maxFileSize else {
+            throw FileReader.ReadError(
+                reason:
+                    "file size exceeds the limit of \(ByteSizeFormat.text(FileReader.maxFileSize))")
         }
         let larger = UnsafeMutableRawBufferPointer.allocate(
             byteCount: buffer.count * 2, alignment: 64)

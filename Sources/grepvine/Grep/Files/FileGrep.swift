@@ -8,19 +8,19 @@ struct FileGrep {
     private let request: GrepRequest
     private let console: Console
     private let selector: DocumentSelector
-    private var named: LineMatcher
-    private var found: LineMatcher
+    private var explicitFileMatcher: LineMatcher
+    private var discoveredFileMatcher: LineMatcher
     private var printer: GrepPrinter
     private var summary = GrepSummary()
     private var bytes: [UInt8] = []
     private var failures = 0
-    private var lastShown = ProcessFacts.monotonicNanoseconds
+    private var lastWriteTime = CurrentProcess.monotonicNanoseconds
 
     /// Hits in files larger than this many bytes are printed while the search is still running.
-    private static let longestAtOnce = 1 << 20
+    private static let streamingThreshold = 1 << 20
     /// Output is flushed at the next hit once this many nanoseconds have passed since the last
     /// write.
-    private static let patience: Int64 = 100_000_000
+    private static let flushInterval: Int64 = 100_000_000
 
     init(_ request: GrepRequest, _ console: Console) throws {
         self.request = request
@@ -28,27 +28,27 @@ struct FileGrep {
         var query = request.query
         query.filter.globs = []
         query.filter.notBefore = query.filter.newerThan.map {
-            WallTime(milliseconds: ProcessFacts.wallMilliseconds - $0.wholeMilliseconds)
+            WallTime(milliseconds: CurrentProcess.wallMilliseconds - $0.wholeMilliseconds)
         }
         selector = try DocumentSelector(query)
-        found = try LineMatcher(query)
+        discoveredFileMatcher = try LineMatcher(query)
         // A file given on the command line is searched even if it is binary, as in ripgrep.
-        if query.binary == .isSkipped { query.binary = .isReported }
-        if query.binary == .isReported, request.style.form == .json { query.binary = .endsLines }
-        named = try LineMatcher(query)
+        if query.binary == .skip { query.binary = .report }
+        if query.binary == .report, request.style.format == .json { query.binary = .splitAtNUL }
+        explicitFileMatcher = try LineMatcher(query)
         printer = GrepPrinter(request.style)
     }
 
     mutating func run(_ selection: FileSelection) throws -> ExitCode {
-        let start = ProcessFacts.monotonicNanoseconds
+        let start = CurrentProcess.monotonicNanoseconds
         let content = FileContent()
         var walk = FileWalk(selection, globs: try KeyGlobs(request.query.filter.globs))
         var reported = 0
         while !isDone, let entry = walk.next() {
             do {
                 try search(entry, content)
-            } catch let refusal as FileBytes.Refusal {
-                report(entry.path, refusal.reason)
+            } catch let readError as FileReader.ReadError {
+                report(entry.path, readError.reason)
             }
             for failure in walk.failures[reported...] { report(failure.path, failure.reason) }
             reported = walk.failures.count
@@ -56,15 +56,15 @@ struct FileGrep {
         for failure in walk.failures[reported...] { report(failure.path, failure.reason) }
         if selection.paths.isEmpty, summary.documentsSearched == 0, failures == 0 {
             failures += 1
-            console.say("grepvine: no files were searched; check the filters")
+            console.printMessage("grepvine: no files were searched; check the filters")
         }
-        let elapsed = Duration.nanoseconds(ProcessFacts.monotonicNanoseconds - start)
+        let elapsed = Duration.nanoseconds(CurrentProcess.monotonicNanoseconds - start)
         printer.finish(summary, elapsed: elapsed, to: &bytes)
-        show(force: true)
-        return code
+        writeOutput(force: true)
+        return exitCode
     }
 
-    private var code: ExitCode {
+    private var exitCode: ExitCode {
         let hasHits = printer.statistics.documents > 0
         if failures > 0, !(hasHits && request.isQuiet) { return .failure }
         return hasHits ? .success : .negative
@@ -77,15 +77,15 @@ struct FileGrep {
     }
 
     private mutating func search(_ entry: FileWalk.Entry, _ content: FileContent) throws {
-        let written = WallTime(
-            milliseconds: Int64(entry.facts.st_mtim.tv_sec) * 1000
-                + Int64(entry.facts.st_mtim.tv_nsec) / 1_000_000)
-        try content.withBytes(of: entry.path, size: Int(entry.facts.st_size)) { bytes in
-            guard isWanted(entry, written, bytes) else { return }
+        let modifiedAt = WallTime(
+            milliseconds: Int64(entry.fileInfo.st_mtim.tv_sec) * 1000
+                + Int64(entry.fileInfo.st_mtim.tv_nsec) / 1_000_000)
+        try content.withBytes(of: entry.path, size: Int(entry.fileInfo.st_size)) { bytes in
+            guard passesFilters(entry, modifiedAt, bytes) else { return }
             summary.documentsSearched += 1
             summary.bytesSearched += UInt64(bytes.count)
-            if request.query.output == .lines, bytes.count > Self.longestAtOnce {
-                searchInPieces(entry, bytes)
+            if request.query.output == .lines, bytes.count > Self.streamingThreshold {
+                searchStreaming(entry, bytes)
             } else if let hit = search(entry, bytes) {
                 print(hit, of: entry)
             }
@@ -95,34 +95,38 @@ struct FileGrep {
     private mutating func print(
         _ hit: DocumentHit, of entry: FileWalk.Entry, isLast: Bool = true
     ) {
-        printer.print(hit, isNamed: entry.isNamed, isLast: isLast, to: &bytes)
-        let now = ProcessFacts.monotonicNanoseconds
-        show(force: console.output.isTerminal || now - lastShown > Self.patience)
+        printer.print(hit, isExplicit: entry.isExplicit, isLast: isLast, to: &bytes)
+        let now = CurrentProcess.monotonicNanoseconds
+        writeOutput(force: console.output.isTerminal || now - lastWriteTime > Self.flushInterval)
     }
 
     /// Searches a large file and prints lines as they are found, so that memory use stays bounded.
-    private mutating func searchInPieces(
+    private mutating func searchStreaming(
         _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
     ) {
-        var matcher = entry.isNamed ? named : found
+        var matcher = entry.isExplicit ? explicitFileMatcher : discoveredFileMatcher
         matcher.search(
             bytes.bytes, key: Key(entry.path), version: .zero,
-            passing: { FileContent.forget(bytes, upTo: $0) },
-            taking: { piece, isLast in
-                print(piece, of: entry, isLast: isLast)
+            onProgress: { FileContent.releasePages(bytes, upTo: $0) },
+            onBatch: { partialHit, isLast in
+                print(partialHit, of: entry, isLast: isLast)
                 return !console.output.isClosed
             })
-        if entry.isNamed { named = matcher } else { found = matcher }
+        if entry.isExplicit {
+            explicitFileMatcher = matcher
+        } else {
+            discoveredFileMatcher = matcher
+        }
     }
 
-    private func isWanted(
-        _ entry: FileWalk.Entry, _ written: WallTime, _ bytes: UnsafeRawBufferPointer
+    private func passesFilters(
+        _ entry: FileWalk.Entry, _ modifiedAt: WallTime, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
         let type =
             request.query.filter.contentType == nil
             ? .bytes : ContentType(path: entry.path, content: Array(bytes.prefix(8 << 10)))
         return entry.path.withUnsafeBytes {
-            selector.admits(key: $0, contentType: type, written: written)
+            selector.admits(key: $0, contentType: type, written: modifiedAt)
         }
     }
 
@@ -130,22 +134,22 @@ struct FileGrep {
         _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
     ) -> DocumentHit? {
         let key = Key(entry.path)
-        return entry.isNamed
-            ? named.search(bytes.bytes, key: key, version: .zero)
-            : found.search(bytes.bytes, key: key, version: .zero)
+        return entry.isExplicit
+            ? explicitFileMatcher.search(bytes.bytes, key: key, version: .zero)
+            : discoveredFileMatcher.search(bytes.bytes, key: key, version: .zero)
     }
 
-    private mutating func show(force: Bool) {
+    private mutating func writeOutput(force: Bool) {
         guard force || bytes.count >= 1 << 16 else { return }
         if !request.isQuiet { console.output.write(bytes: bytes) }
         bytes.removeAll(keepingCapacity: true)
         if force { _ = console.output.flush() }
-        lastShown = ProcessFacts.monotonicNanoseconds
+        lastWriteTime = CurrentProcess.monotonicNanoseconds
     }
 
     private mutating func report(_ path: [UInt8], _ reason: String) {
         failures += 1
         let name = path.isEmpty ? "." : String(decoding: path, as: UTF8.self)
-        console.say("grepvine: \(name): \(reason)")
+        console.printMessage("grepvine: \(name): \(reason)")
     }
 }

@@ -5,19 +5,20 @@ import Glibc
 struct FileSelection: Hashable, Sendable {
     /// The paths as raw bytes, since file names need not be UTF-8.
     let paths: [[UInt8]]
-    let mostDepth: Int?
-    let largest: Int?
+    let maxDepth: Int?
+    let maxFileSize: Int?
 
-    init(_ values: Values, paths: [[UInt8]]) {
+    init(_ values: ResolvedSettings, paths: [[UInt8]]) {
         self.paths = paths
-        mostDepth = values.optionalInteger("max-depth")
-        largest = values.optionalByteCount("max-filesize")
+        maxDepth = values.optionalInteger("max-depth")
+        maxFileSize = values.optionalByteCount("max-filesize")
     }
 
     /// Whether exactly one file is searched, in which case the output omits its name by default.
     var isOneFile: Bool {
         guard paths.count == 1 else { return false }
-        var facts = stat()
-        return paths[0].withPath({ stat($0, &facts) }) != 0 || facts.st_mode & S_IFMT != S_IFDIR
+        var fileInfo = stat()
+        return paths[0].withPath({ stat($0, &fileInfo) }) != 0
+            || fileInfo.st_mode & S_IFMT != S_IFDIR
     }
 }

@@ -8,12 +8,12 @@ struct FileWalk {
     /// A file to search, and whether it was given explicitly or found in a directory.
     struct Entry {
         var path: [UInt8]
-        var isNamed: Bool
-        var facts: stat
+        var isExplicit: Bool
+        var fileInfo: stat
     }
 
     /// A path that has been discovered but not yet visited.
-    private struct Waiting {
+    private struct PendingPath {
         var path: [UInt8]
         var depth: Int
         /// The name that `--glob` patterns are matched against.
@@ -22,7 +22,7 @@ struct FileWalk {
 
     private let selection: FileSelection
     private let globs: KeyGlobs
-    private var waiting: [Waiting] = []
+    private var pending: [PendingPath] = []
     /// The paths that could not be read, each with the reason.
     private(set) var failures: [(path: [UInt8], reason: String)] = []
 
@@ -30,41 +30,41 @@ struct FileWalk {
         self.selection = selection
         self.globs = globs
         let paths = selection.paths.isEmpty ? [[]] : selection.paths
-        waiting = paths.reversed().map { path in
-            Waiting(path: path == [45] ? Array("/dev/stdin".utf8) : path, depth: 0, key: path)
+        pending = paths.reversed().map { path in
+            PendingPath(path: path == [45] ? Array("/dev/stdin".utf8) : path, depth: 0, key: path)
         }
     }
 
     mutating func next() -> Entry? {
-        while let entry = waiting.popLast() {
-            var facts = stat()
+        while let entry = pending.popLast() {
+            var fileInfo = stat()
             let name = entry.path.isEmpty ? [46] : entry.path
             let code = name.withPath {
-                entry.depth == 0 ? stat($0, &facts) : lstat($0, &facts)
+                entry.depth == 0 ? stat($0, &fileInfo) : lstat($0, &fileInfo)
             }
             if code != 0 {
                 failures.append((entry.path, systemError))
-            } else if facts.st_mode & S_IFMT == S_IFDIR {
-                if entry.depth == 0 || !globs.excludes(folder: entry.key) { open(entry) }
-            } else if entry.depth == 0 || facts.st_mode & S_IFMT == S_IFREG,
-                isWanted(entry, Int(facts.st_size))
+            } else if fileInfo.st_mode & S_IFMT == S_IFDIR {
+                if entry.depth == 0 || !globs.excludes(directory: entry.key) { pushChildren(entry) }
+            } else if entry.depth == 0 || fileInfo.st_mode & S_IFMT == S_IFREG,
+                passesFilters(entry, Int(fileInfo.st_size))
             {
-                return Entry(path: entry.path, isNamed: entry.depth == 0, facts: facts)
+                return Entry(path: entry.path, isExplicit: entry.depth == 0, fileInfo: fileInfo)
             }
         }
         return nil
     }
 
-    private func isWanted(_ entry: Waiting, _ size: Int) -> Bool {
-        if let largest = selection.largest, size > largest { return false }
+    private func passesFilters(_ entry: PendingPath, _ size: Int) -> Bool {
+        if let maxFileSize = selection.maxFileSize, size > maxFileSize { return false }
         return entry.depth == 0 || globs.admits(entry.key)
     }
 
-    private mutating func open(_ folder: Waiting) {
-        if let most = selection.mostDepth, folder.depth >= most { return }
-        let name = folder.path.isEmpty ? [46] : folder.path
+    private mutating func pushChildren(_ parent: PendingPath) {
+        if let maxDepth = selection.maxDepth, parent.depth >= maxDepth { return }
+        let name = parent.path.isEmpty ? [46] : parent.path
         guard let directory = name.withPath({ opendir($0) }) else {
-            failures.append((folder.path, systemError))
+            failures.append((parent.path, systemError))
             return
         }
         defer { closedir(directory) }
@@ -74,14 +74,14 @@ struct FileWalk {
             if name != [46], name != [46, 46] { names.append(name) }
         }
         names.sort { $1.lexicographicallyPrecedes($0) }
-        waiting += names.map { name in
-            Waiting(
-                path: Self.join(folder.path, name), depth: folder.depth + 1,
-                key: Self.join(folder.key, name))
+        pending += names.map { name in
+            PendingPath(
+                path: Self.join(parent.path, name), depth: parent.depth + 1,
+                key: Self.join(parent.key, name))
         }
     }
 
-    private static func join(_ folder: [UInt8], _ name: [UInt8]) -> [UInt8] {
-        folder.isEmpty || folder.last == 47 ? folder + name : folder + [47] + name
+    private static func join(_ parent: [UInt8], _ name: [UInt8]) -> [UInt8] {
+        parent.isEmpty || parent.last == 47 ? parent + name : parent + [47] + name
     }
 }

@@ -1,0 +1,95 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The run state of a client (idle, running or ended) and its dispatcher thread. A client runs at
+/// most once.
+final class ClientLifecycle: @unchecked Sendable {
+    // Sendable: all mutable state is guarded by the lock.
+    private enum State {
+        case idle
+        case running(Dispatcher)
+        case ended(Failure?)
+    }
+
+    private let lock = Lock()
+    private var state = State.idle
+    private var hasRun = false
+    private var waiters: [CheckedContinuation<Failure?, Never>] = []
+
+    var isStarted: Bool { lock.withLock { if case .idle = state { false } else { true } } }
+
+    /// Records a call to `run()`. Returns true only the first time.
+    func beginRun() -> Bool {
+        lock.withLock {
+            defer { hasRun = true }
+            return !hasRun
+        }
+    }
+
+    func start(_ configuration: ClientConfiguration) throws(Failure) {
+        if let reason = configuration.validationError { throw Failure(.badConfiguration, reason) }
+        let dispatcher: Dispatcher
+        do throws(SocketError) {
+            dispatcher = try Dispatcher(configuration)
+        } catch {
+            throw Failure(.unavailable, "cannot start the client: \(error)")
+        }
+        try lock.withLock { () throws(Failure) in
+            switch state {
+            case .idle: state = .running(dispatcher)
+            case .running: throw Failure(.alreadyRunning, "the client is already running")
+            case .ended: throw .clientShutDown
+            }
+        }
+        let isStarted = WorkerThread.detach("grepvine-client") { [self] in end(dispatcher.run()) }
+        if !isStarted {
+            let failure = Failure(.unavailable, "cannot start the client: thread creation failed")
+            end(failure)
+            throw failure
+        }
+    }
+
+    func dispatcher() throws(Failure) -> Dispatcher {
+        try lock.withLock { () throws(Failure) in
+            switch state {
+            case .idle: throw .neverStarted
+            case .running(let dispatcher): return dispatcher
+            case .ended: throw .clientShutDown
+            }
+        }
+    }
+
+    /// Signals the dispatcher thread to stop, without waiting. A client that was never started can
+    /// no longer start.
+    func stop() {
+        lock.withLock {
+            switch state {
+            case .idle: state = .ended(nil)
+            case .running(let dispatcher): dispatcher.stop()
+            case .ended: break
+            }
+        }
+    }
+
+    /// Waits until the dispatcher has ended. Returns the failure that ended it, or nil after
+    /// `stop`.
+    func wait() async -> Failure? {
+        await withCheckedContinuation { waiter in
+            let outcome = lock.withLock { () -> Failure?? in
+                if case .ended(let failure) = state { return .some(failure) }
+                waiters.append(waiter)
+                return nil
+            }
+            if let outcome { waiter.resume(returning: outcome) }
+        }
+    }
+
+    private func end(_ failure: Failure?) {
+        let waiting = lock.withLock {
+            state = .ended(failure)
+            defer { waiters = [] }
+            return waiters
+        }
+        for waiter in waiting { waiter.resume(returning: failure) }
+    }
+}

@@ -1,0 +1,79 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The client's state for one node address: at most one connection, its queued and in-flight calls,
+/// and its recent failures and latency. Accessed only by the dispatcher thread.
+final class NodeLink {
+    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
+    // re-entry.
+    enum State {
+        /// Not connected. The next attempt may start at `retryAt`.
+        case idle
+        case resolving, connecting, handshaking
+        case ready
+    }
+
+    let address: Address
+    @safe @exclusivity(unchecked) var state = State.idle
+    /// Identifies the current connection or attempt to the poller and to grep streams. Never
+    /// reused.
+    var token: UInt64 = 0
+    @safe @exclusivity(unchecked) var connection: Connection?
+    var interest: PollInterest = []
+    /// The host's other resolved addresses, to try if the current one fails.
+    var remainingAddresses: [SocketAddress] = []
+    /// The time at which the current connection attempt times out.
+    var attemptDeadline = Instant.distantFuture
+    var retryAt = Instant.start
+    /// The number of failures since the last successful handshake.
+    var failures = 0
+    var lastFailure: Failure?
+    /// The node ID received in the handshake; nil unless the link is ready.
+    @safe @exclusivity(unchecked) var node: NodeID?
+    /// The topology member that this link is expected to reach.
+    @safe @exclusivity(unchecked) var member = NodeID(high: 0, low: 0)
+    /// True if output must be flushed at the end of this event loop iteration.
+    @safe @exclusivity(unchecked) var isDirty = false
+
+    /// The calls to send as soon as the link is ready.
+    @safe @exclusivity(unchecked) var queue: [PendingCall] = []
+    @safe @exclusivity(unchecked) var inFlight: [UInt64: PendingCall] = [:]
+    /// The number of fan-out requests awaiting a reply on this link.
+    @safe @exclusivity(unchecked) var pendingFanOutCount = 0
+    /// The fan-out requests batched in this loop iteration and not yet moved to the output buffer.
+    @safe @exclusivity(unchecked) var writes = ClientBatch(.writeBatch)
+    @safe @exclusivity(unchecked) var reads = ClientBatch(.versionBatch)
+    @safe @exclusivity(unchecked) var gets = ClientBatch(.readBatch)
+    /// True if the node accepts batch frames and its batched replies fit `maxFrame`.
+    @safe @exclusivity(unchecked) var supportsBatches = false
+    /// The node's `keepsAllInMemory` flag from the handshake.
+    @safe @exclusivity(unchecked) var keepsAllInMemory = false
+    /// No bytes of fan-outs with this ID or higher have been transmitted on this link.
+    var firstUnsentFanOutID: UInt64 = 0
+    /// True if a fan-out request to the node timed out and the node has sent nothing since.
+    @safe @exclusivity(unchecked) var isUnresponsive = false
+    /// The estimated tail latency of fan-out reads, which determines the hedge delay (R3).
+    @safe @exclusivity(unchecked) var tailLatency = TailLatencyEstimator()
+    /// The request IDs of greps whose caller is gone. Each stream is cancelled when its next batch
+    /// arrives.
+    var abandonedGreps: Set<UInt64> = []
+    /// The number of calls that have timed out since the node last sent anything.
+    var consecutiveTimeouts = 0
+
+    init(_ address: Address) { self.address = address }
+
+    var load: Int { queue.count + inFlight.count + pendingFanOutCount }
+
+    /// Returns whether the link is connected, connecting or allowed to connect at `time`, rather
+    /// than backing off.
+    func isAvailable(at time: Instant) -> Bool { state != .idle || retryAt <= time }
+
+    /// The time of the link's next connect timeout or reconnect.
+    var nextTimer: Instant {
+        switch state {
+        case .ready: .distantFuture
+        case .resolving, .connecting, .handshaking: attemptDeadline
+        case .idle: queue.isEmpty ? .distantFuture : retryAt
+        }
+    }
+}

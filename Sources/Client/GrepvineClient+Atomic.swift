@@ -1,0 +1,171 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// Atomic read-modify-write commands on one key. Each needs a majority of the key's owners.
+extension Client {
+    /// Atomically adds to the integer stored at a key, like Redis's `INCRBY`.
+    ///
+    /// The value is stored as decimal text, and a missing key counts as 0. The key keeps its TTL. A
+    /// majority of the key's owners must be reachable.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - amount: The amount to add; may be negative.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The value after the increment.
+    /// - Throws: `badRequest` if the value is not a 64-bit integer or the result would overflow. If
+    ///   a failure's `isDefinite` is false, the increment may have been applied, and a retry may
+    ///   apply it twice.
+    @discardableResult
+    public func increment(
+        _ key: GrepvineKey, by amount: Int64 = 1, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> Int64 {
+        let (reply, _) = try await execute(AtomicCommand("incrby", "\(amount)"), on: key, timeout)
+        guard case .integer(let sum) = reply else { throw Failure.unexpectedResponse.indefinite }
+        return sum
+    }
+
+    /// Atomically replaces the value of a key with the result of a closure, using compare-and-set.
+    ///
+    /// If another client writes the key between the read and the write, the update is retried.
+    /// `transform` may therefore run several times, and only its last result is written. The key
+    /// keeps its TTL. A majority of the key's owners must be reachable.
+    ///
+    ///     try await client.update("visitors") { entry in
+    ///         Array(((entry?.text ?? "") + "Ada\n").utf8)
+    ///     }
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - maxAttempts: The maximum number of compare-and-set attempts.
+    ///   - timeout: The time limit for each read and each write, or nil for the configuration's
+    ///     `timeout`.
+    ///   - transform: Receives the current entry, or nil if the key does not exist. Returns the new
+    ///     value, or nil to delete the key.
+    /// - Throws: The error thrown by `transform`, or a `GrepvineFailure`: `conflict` if every
+    ///   attempt lost to a concurrent write. If a failure's `isDefinite` is false, the update may
+    ///   have been applied.
+    public func update(
+        _ key: GrepvineKey, maxAttempts: Int = 100, timeout: Duration? = nil,
+        _ transform: (GrepvineEntry?) throws -> [UInt8]?
+    ) async throws {
+        for _ in 0..<maxAttempts {
+            let entry = try await get(key, consistency: .quorum, timeout: timeout)
+            let value = try transform(entry)
+            let setCommand = value.map {
+                AtomicCommand([Array("set".utf8), $0, Array("KEEPTTL".utf8)])
+            }
+            let (reply, _) = try await execute(
+                AtomicCommand(
+                    batching: [setCommand ?? AtomicCommand("del")],
+                    if: entry.map { .hasVersion($0.version) } ?? .isAbsent),
+                on: key, timeout)
+            if reply != .null { return }
+        }
+        throw Failure(
+            .conflict,
+            "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
+                + " was written")
+    }
+
+    /// Acquires a lease (a distributed lock with a TTL), runs `body`, and releases the lease.
+    ///
+    /// The lease is renewed every third of `ttl` while `body` runs. If a renewal fails, for example
+    /// because the process was paused or a majority of owners is unreachable, `body` is cancelled.
+    ///
+    /// A holder can lose the lease before it notices. Pass the lease's fencing `token` to every
+    /// system that `body` writes to, so that the system can reject writes with an older token.
+    ///
+    /// - Parameters:
+    ///   - name: The key that stores the lease.
+    ///   - ttl: How long the lease lasts without renewal, for example after its holder crashes.
+    ///   - acquireTimeout: How long to wait while another client holds the lease.
+    ///   - body: The work to do while holding the lease.
+    /// - Returns: The result of `body`.
+    /// - Throws: The error thrown by `body`, `CancellationError`, or a `GrepvineFailure`:
+    ///   `conflict` if the lease was not acquired in time or was lost, or the failure of a request
+    ///   to acquire or renew it.
+    public func withLease<Value: Sendable>(
+        _ name: GrepvineKey, ttl: Duration = .seconds(30), acquireTimeout: Duration = .seconds(60),
+        _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
+    ) async throws -> Value {
+        let holder = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
+        let lease = try await acquire(
+            name, holder, ttl, until: SystemClock.instant() + acquireTimeout)
+        let result: Result<Value, any Error>
+        do {
+            result = .success(try await runWhileRenewing(lease, holder, ttl, body))
+        } catch {
+            result = .failure(error)
+        }
+        // An unstructured task releases the lease even if the current task was cancelled.
+        await Task { _ = try? await execute(AtomicCommand("delifeq", holder), on: name, nil) }.value
+        return try result.get()
+    }
+
+    /// Runs `body` while renewing the lease. A failed renewal cancels `body`.
+    private func runWhileRenewing<Value: Sendable>(
+        _ lease: GrepvineLease, _ holder: String, _ ttl: Duration,
+        _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
+    ) async throws -> Value {
+        try await withThrowingTaskGroup(of: Value?.self) { group in
+            group.addTask { try await body(lease) }
+            group.addTask {
+                while true {
+                    try await Task.sleep(for: ttl / 3)
+                    try await self.renew(lease.name, holder, ttl)
+                }
+            }
+            defer { group.cancelAll() }
+            guard let value = try await group.next() ?? nil else {
+                throw Failure.unexpectedResponse
+            }
+            return value
+        }
+    }
+
+    private func acquire(
+        _ name: Key, _ holder: String, _ ttl: Duration, until deadline: Instant
+    ) async throws -> GrepvineLease {
+        let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
+        var backoff = Duration.milliseconds(10)
+        while true {
+            let (reply, version) = try await execute(
+                AtomicCommand("set", holder, "NX", "PX", milliseconds), on: name, nil)
+            if reply == .ok { return GrepvineLease(name: name, token: version) }
+            guard SystemClock.instant() + backoff < deadline else {
+                throw Failure(.conflict, "lease \(name) is held by another client")
+            }
+            try await Task.sleep(for: backoff)
+            backoff = min(backoff * 2, .milliseconds(500))
+        }
+    }
+
+    private func renew(_ name: Key, _ holder: String, _ ttl: Duration) async throws {
+        let (reply, _) = try await execute(
+            AtomicCommand("set", holder, "IFEQ", holder, "PX", "\(ttl.wholeMilliseconds)"),
+            on: name, nil)
+        guard reply == .ok else {
+            throw Failure(.conflict, "lease \(name) was lost before it could be renewed")
+        }
+    }
+
+    @discardableResult
+    private func execute(
+        _ command: AtomicCommand, on key: Key, _ timeout: Duration?
+    ) async throws(Failure) -> (reply: CommandReply, version: Version) {
+        try validate(key)
+        let outcome = try await send(
+            .outcome(of: command, on: key), of: .owner(Partition(of: key)), timeout: timeout)
+        if case .error(let text) = outcome.reply { throw Failure(.badRequest, text) }
+        return outcome
+    }
+}
+
+/// A distributed lock with a TTL, held for the duration of `GrepvineClient.withLease`.
+public struct GrepvineLease: Hashable, Sendable {
+    /// The key that stores the lease.
+    public let name: GrepvineKey
+    /// The fencing token, which is greater than that of every earlier lease with this name.
+    public let token: GrepvineVersion
+}

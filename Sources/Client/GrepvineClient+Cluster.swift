@@ -1,0 +1,92 @@
+public import GrepvineDistCore
+package import GrepvineTransport
+
+/// Cluster inspection and administration.
+extension Client {
+    /// Fetches the current topology (members and partition owners) from any node.
+    package func topology(timeout: Duration? = nil) async throws(Failure) -> Topology {
+        try await send(.topology, at: nil, timeout: timeout)
+    }
+
+    /// Returns the cluster's members as one node sees them. Membership spreads by gossip, so nodes
+    /// may briefly disagree.
+    ///
+    /// - Parameters:
+    ///   - address: The RPC address of the node to query, or nil for any node.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The members that the node knows, with their states.
+    /// - Throws: `unreachable` if the node cannot be reached, or `timedOut`.
+    public func members(
+        of address: GrepvineAddress? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> [GrepvineMember] {
+        try await send(.members, at: address, timeout: timeout)
+    }
+
+    /// Returns the placement of a key and how a node would serve it. Queries the node at `address`,
+    /// or an owner of the key if it is nil.
+    package func explain(
+        _ key: Key, at address: Address? = nil, timeout: Duration? = nil
+    ) async throws(Failure) -> KeyPlacement {
+        try validate(key)
+        let target = address.map(PendingCall.Target.node) ?? .owner(Partition(of: key))
+        return try await send(.placement(of: key), of: target, timeout: timeout)
+    }
+
+    /// Returns the settings of a running node, each with its origin. Queries the node at `address`,
+    /// or any node if it is nil.
+    package func settings(
+        of address: Address? = nil, timeout: Duration? = nil
+    ) async throws(Failure) -> [SettingValue] {
+        try await send(.settings, at: address, timeout: timeout)
+    }
+
+    /// Lists the gossip encryption keys of every node, as collected by the node at `address`, or by
+    /// any node if it is nil.
+    package func keyring(
+        of address: Address? = nil, timeout: Duration? = nil
+    ) async throws(Failure) -> KeyringReport {
+        try await send(.keyring(.list), at: address, timeout: timeout)
+    }
+
+    /// Returns a node's anti-entropy status and, if `request` says so, starts a repair. Queries the
+    /// node at `address`, or any node if it is nil.
+    package func repair(
+        _ request: RepairRequest = RepairRequest(), of address: Address? = nil,
+        timeout: Duration? = nil
+    ) async throws(Failure) -> RepairReport {
+        try await send(.repair(request), at: address, timeout: timeout)
+    }
+
+    /// Returns the health of the node at `address`, or of any node if it is nil.
+    package func health(
+        of address: Address? = nil, timeout: Duration? = nil
+    ) async throws(Failure) -> NodeHealth {
+        try await send(.health, at: address, timeout: timeout)
+    }
+
+    /// Sets or shows the faults injected into a node's peer traffic. Queries the node at `address`,
+    /// or any node if it is nil. The node must run with `--enable-chaos`.
+    package func chaos(
+        _ request: ChaosRequest = .show, of address: Address? = nil, timeout: Duration? = nil
+    ) async throws(Failure) -> ChaosReport {
+        try await send(.chaos(request), at: address, timeout: timeout)
+    }
+
+    /// Changes the gossip keyring of the whole cluster.
+    ///
+    /// - Parameters:
+    ///   - currentKey: A key in the cluster's keyring. It authorises the change and encrypts the
+    ///     request.
+    ///   - newKey: The key to add, if the change adds one.
+    ///   - cluster: The cluster name. The request is valid only for that cluster.
+    package func change(
+        keyring change: KeyringChange, adding newKey: SecretKey? = nil, with currentKey: SecretKey,
+        cluster: String, of address: Address? = nil, timeout: Duration? = nil
+    ) async throws(Failure) -> KeyringReport {
+        let envelope = KeyringEnvelope.encrypt(
+            KeyringChangePayload(change, adding: newKey).encoded, .change, cluster: cluster,
+            key: currentKey,
+            cipher: AuthenticatedCipher(currentKey), nonce: KeyringEnvelope.randomNonce())
+        return try await send(.keyring(.change(envelope)), at: address, timeout: timeout)
+    }
+}

@@ -1,0 +1,59 @@
+import GrepvineDistCore
+
+/// Reads of chunked collections. A read of the key returns only the collection's root, which the
+/// client cannot parse; a node turns it into pages of elements (decision 0057).
+extension Client {
+    private static let maxAttempts = 5
+
+    /// Returns the complete collection if `entry` is the root of one, and any other entry
+    /// unchanged.
+    func reassembled(
+        _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
+    ) async throws(Failure) -> Entry? {
+        var entry = entry
+        for _ in 0..<Self.maxAttempts {
+            guard let root = entry, root.contentType.isChunked else { return entry }
+            if let complete = try await readPages(of: key, root: root, timeout) { return complete }
+            // A writer has replaced a chunk. The proposer reads root and chunks between two writes.
+            if let complete = try await readPages(of: key, root: nil, timeout) { return complete }
+            entry = try await send(
+                .entry(of: key, level ?? configuration.readConsistency, atLeast: root.version),
+                of: .owner(Partition(of: key)), timeout: timeout)
+        }
+        guard entry?.contentType.isChunked == true else { return entry }
+        throw Failure(
+            .conflict,
+            "a chunk of collection \(key) was missing or replaced in each of"
+                + " \(Self.maxAttempts) attempts to read it")
+    }
+
+    /// Concatenates all pages of `root`, or of the current root if it is nil. Returns nil if a
+    /// chunk is missing.
+    private func readPages(
+        of key: Key, root: Entry?, _ timeout: Duration?
+    ) async throws(Failure) -> Entry? {
+        var root = root
+        var bytes: [UInt8] = []
+        var cursor = 0
+        while true {
+            let read = CollectionRead(
+                root: root.map { CollectionRead.Root($0.contentType, $0.value) }, cursor: cursor,
+                maxBytes: configuration.maxFrame / 2)
+            let (reply, _) = try await send(
+                .outcome(of: read.command, on: key), of: .owner(Partition(of: key)),
+                timeout: timeout)
+            if reply == CollectionPage.staleRoot { return nil }
+            if reply == CollectionPage.invalidRoot { return root }
+            guard let page = CollectionPage(reply), var entry = root ?? page.root else {
+                throw Failure.unexpectedResponse
+            }
+            bytes += page.bytes
+            guard let next = page.next else {
+                (entry.value, entry.contentType) = (bytes, entry.contentType.unchunked)
+                return entry
+            }
+            guard next > cursor || root == nil, next >= 0 else { throw Failure.unexpectedResponse }
+            (root, cursor) = (entry, next)
+        }
+    }
+}

@@ -1,0 +1,262 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// Reads, writes, deletes and expiry. A nil consistency level means the configuration's level, or
+/// the node's default if that is nil too. A nil timeout means the configuration's.
+extension Client {
+    /// Reads the value of a key, like Redis's `GET`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - atLeast: The minimum version to return, taken from an earlier entry or write receipt for
+    ///     this key. It applies at every consistency level. A `GrepvineSession` tracks these
+    ///     versions automatically.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The value with its version and expiry, or nil if the key does not exist or has
+    ///   expired.
+    /// - Throws: A `GrepvineFailure`. Common codes are `unavailable` (too few owners are up for the
+    ///   consistency level), `unreachable` (no node can be reached), `stale` (no responding owner
+    ///   has version `atLeast`), `timedOut` and `overloaded`. An empty key fails with `badRequest`,
+    ///   and an oversized one with `tooLarge`.
+    public func get(
+        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil,
+        atLeast: GrepvineVersion? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineEntry? {
+        try validate(key)
+        let entry = try await send(
+            .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast),
+            of: .owner(Partition(of: key)), timeout: timeout)
+        return try await reassembled(entry, of: key, consistency, timeout)
+    }
+
+    /// Reads several keys concurrently. Each key is read independently, so the result is not a
+    /// snapshot.
+    ///
+    /// - Parameters:
+    ///   - keys: The keys to read. Duplicates are read once.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`.
+    ///     Reassembling a chunked collection can take additional time.
+    /// - Returns: The entries by key. Missing and expired keys are omitted.
+    /// - Throws: The first failure of any read; see `get(_:consistency:atLeast:timeout:)`.
+    public func get(
+        _ keys: some Sequence<GrepvineKey>, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> [GrepvineKey: GrepvineEntry] {
+        let timeLimit = timeout ?? configuration.timeout
+        let deadline = SystemClock.instant() + timeLimit
+        // Use at most a quarter of `maxInFlight`, to leave capacity for other calls.
+        let maxConcurrent = max(1, configuration.maxInFlight / 4)
+        var entries: [Key: Entry] = [:]
+        var calls: [(key: Key, typedRequest: TypedRequest<Entry?>, call: PendingCall)] = []
+        var unsent = Array(Set(keys))[...]
+        do throws(Failure) {
+            while !unsent.isEmpty || !calls.isEmpty {
+                while calls.count < maxConcurrent, let key = unsent.popFirst() {
+                    try validate(key)
+                    let remaining = max(.zero, deadline - SystemClock.instant())
+                    let typedRequest = TypedRequest.entry(
+                        of: key, consistency ?? configuration.readConsistency)
+                    let call = try submit(
+                        typedRequest.request, to: .owner(Partition(of: key)), timeout: remaining)
+                    calls.append((key, typedRequest, call))
+                }
+                let (key, typedRequest, call) = calls.removeFirst()
+                entries[key] = try typedRequest.output(
+                    in: try await awaitReply(to: call).result.get())
+            }
+        } catch {
+            for (_, _, call) in calls { cancel(call) }
+            throw error
+        }
+        for (key, entry) in entries where entry.contentType.isChunked {
+            entries[key] = try await reassembled(entry, of: key, consistency, timeout)
+        }
+        return entries
+    }
+
+    /// Writes a value and replaces any existing one, like Redis's `SET`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - value: The value, at most the node's `max-value-size` bytes.
+    ///   - contentType: The format of the value, stored with it for readers and tools.
+    ///   - expiration: `.never`, `.keep` to retain the current expiry, `.at` a time, or `.after` a
+    ///     duration measured on the cluster's clock.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - version: To retry a write that may have been applied, the `version` of its failure. Pass
+    ///     the same value and expiration. The write then takes effect at most once and never
+    ///     overwrites a newer one; it fails with `conflict` if a newer write may have come first.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt with the version of the write and the number of acknowledgements.
+    /// - Throws: A `GrepvineFailure`. Common codes are `unavailable` (too few owners are up for the
+    ///   consistency level), `unreachable`, `timedOut`, `overloaded` and `tooLarge`. If
+    ///   `isDefinite` is false, the write may have been applied; pass the failure's `version`, if
+    ///   it has one, as `retrying`.
+    @discardableResult
+    public func set(
+        _ key: GrepvineKey, _ value: [UInt8], contentType: GrepvineContentType = .bytes,
+        expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
+        retrying version: GrepvineVersion? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try validate(key)
+        let level = consistency ?? configuration.writeConsistency
+        return try await write(
+            .set(key, value: value, contentType, expiration, level, retrying: version), key,
+            timeout)
+    }
+
+    /// Writes a string as UTF-8 with content type `text`.
+    ///
+    /// The other parameters, the result and the failures are those of
+    /// `set(_:_:contentType:expiration:consistency:retrying:timeout:)`.
+    @discardableResult
+    public func set(
+        _ key: GrepvineKey, _ text: String, expiration: GrepvineExpiration = .never,
+        consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try await set(
+            key, Array(text.utf8), contentType: .text, expiration: expiration,
+            consistency: consistency, retrying: version, timeout: timeout)
+    }
+
+    /// Deletes a key, like Redis's `DEL`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - version: To retry a delete that may have been applied, the `version` of its failure.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the key may have been
+    ///   deleted.
+    @discardableResult
+    public func delete(
+        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil,
+        retrying version: GrepvineVersion? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try validate(key)
+        let level = consistency ?? configuration.writeConsistency
+        return try await write(.delete(key, level, retrying: version), key, timeout)
+    }
+
+    /// Sets the time to live of a key, like Redis's `PEXPIRE`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - time: The time to live, measured on the cluster's clock.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the expiry may have been
+    ///   changed.
+    @discardableResult
+    public func expire(
+        _ key: GrepvineKey, after time: Duration, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try await setExpiration(key, .after(time), consistency, timeout)
+    }
+
+    /// Sets the time at which a key expires, like Redis's `PEXPIREAT`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - time: The wall-clock time of expiry, with millisecond precision.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the expiry may have been
+    ///   changed.
+    @discardableResult
+    public func expire(
+        _ key: GrepvineKey, at time: GrepvineTime, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try await setExpiration(key, .at(time), consistency, timeout)
+    }
+
+    /// Removes the expiry of a key, like Redis's `PERSIST`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: A receipt whose `existed` is true if the key had a value.
+    /// - Throws: The same failures as `set`. If `isDefinite` is false, the expiry may have been
+    ///   removed.
+    @discardableResult
+    public func persist(
+        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try await setExpiration(key, .never, consistency, timeout)
+    }
+
+    /// Returns the remaining time to live of a key, like Redis's `PTTL`.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The time left on the cluster's clock, `.unlimited` if the key has no expiry, or
+    ///   `.absent` if it does not exist.
+    /// - Throws: The same failures as `get`.
+    public func ttl(
+        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineTimeToLive {
+        try validate(key)
+        let typedRequest = TypedRequest.entry(of: key, consistency ?? configuration.readConsistency)
+        let reply = try await reply(
+            to: typedRequest.request, from: .owner(Partition(of: key)), timeout: timeout)
+        guard let entry = try typedRequest.output(in: try reply.result.get()) else {
+            return .absent
+        }
+        guard let expiry = entry.expiry else { return .unlimited }
+        return .remaining(max(.zero, expiry - (reply.time ?? SystemClock.wall())))
+    }
+
+    private func setExpiration(
+        _ key: Key, _ expiration: Expiration, _ consistency: Consistency?, _ timeout: Duration?
+    ) async throws(Failure) -> WriteReceipt {
+        try validate(key)
+        let level = consistency ?? configuration.writeConsistency
+        return try await write(.expire(key, expiration, level), key, timeout)
+    }
+
+    private func write(
+        _ request: Request, _ key: Key, _ timeout: Duration?
+    ) async throws(Failure) -> WriteReceipt {
+        try await send(
+            .receipt(for: request), of: .owner(Partition(of: key)), timeout: timeout)
+    }
+
+    func validate(_ key: Key) throws(Failure) {
+        if key.bytes.isEmpty { throw Failure(.badRequest, "the key is empty; nothing was sent") }
+        if key.bytes.count > Key.maxLength {
+            throw Failure(
+                .tooLarge,
+                "the key is \(key.bytes.count) bytes, the limit is \(Key.maxLength); nothing"
+                    + " was sent"
+            )
+        }
+    }
+}
+
+/// The remaining time to live of a key, as returned by `GrepvineClient.ttl`.
+public enum GrepvineTimeToLive: Hashable, Sendable {
+    /// The key does not exist or has expired.
+    case absent
+    /// The key exists and has no expiry.
+    case unlimited
+    /// The key expires after this duration, which is never negative.
+    case remaining(Duration)
+}
+
+extension Entry {
+    /// The value decoded as UTF-8, or nil if it is not valid UTF-8.
+    public var text: String? { String(validating: value, as: UTF8.self) }
+}

@@ -1,0 +1,156 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// A client for a Grepvine cluster.
+///
+/// The client sends each request directly to the owners of its key. It keeps one connection per
+/// node, shared by all calls, and is safe to use from concurrent tasks.
+///
+/// The client must be running before it is used. `withClient` runs one for the duration of a
+/// closure. A long-lived service calls `start()`, shares the client, and awaits `run()` in a task:
+///
+///     let seed = GrepvineAddress(host: "10.0.0.1", port: 7946)
+///     let client = GrepvineClient(GrepvineClientConfiguration(seeds: [seed]))
+///     try client.start()
+///     try await withThrowingTaskGroup { group in
+///         group.addTask { try await client.run() }
+///         …
+///     }
+///
+/// Every call has a timeout. Cancelling a task fails its call promptly with `cancelled` and does
+/// not affect other calls. Reads are retried on other nodes; a write is retried only if it cannot
+/// take effect twice.
+public final class GrepvineClient: Sendable {
+    /// The configuration that the client was created with.
+    public let configuration: GrepvineClientConfiguration
+    private let lifecycle = ClientLifecycle()
+
+    /// Creates a client that is not running yet. Call `start()` or `run()` before using it.
+    public init(_ configuration: GrepvineClientConfiguration) { self.configuration = configuration }
+
+    deinit { lifecycle.stop() }
+
+    /// Starts the client's I/O thread and returns immediately. Connections are opened on first use.
+    ///
+    /// - Throws: `badConfiguration` if a setting is invalid, `alreadyRunning` if the client was
+    ///   already started, `notRunning` if it was shut down, or `unavailable` if its thread or event
+    ///   loop cannot be created.
+    public func start() throws(GrepvineFailure) { try lifecycle.start(configuration) }
+
+    /// Runs the client until the task is cancelled or `shutdown()` is called. Calls `start()` first
+    /// if necessary.
+    ///
+    /// - Throws: `alreadyRunning` if `run()` was called before, `unavailable` if the event loop
+    ///   fails, or any failure of `start()`.
+    public func run() async throws(GrepvineFailure) {
+        try beginRun()
+        let lifecycle = lifecycle
+        let failure = await withTaskCancellationHandler {
+            await lifecycle.wait()
+        } onCancel: {
+            lifecycle.stop()
+        }
+        if let failure { throw failure }
+    }
+
+    /// Stops the client and waits until its connections are closed and its event loop has ended.
+    ///
+    /// Calls in flight fail with `cancelled`, so await them first. A client cannot be restarted.
+    public func shutdown() async {
+        lifecycle.stop()
+        _ = await lifecycle.wait()
+    }
+
+    private func beginRun() throws(Failure) {
+        guard lifecycle.beginRun() else {
+            throw Failure(.alreadyRunning, "run() can be called only once")
+        }
+        if !lifecycle.isStarted { try start() }
+    }
+}
+
+/// Starts a client, passes it to `body`, and shuts it down when `body` returns or throws.
+///
+///     let value = try await withClient(configuration) { client in
+///         try await client.get("greeting")?.value
+///     }
+///
+/// - Parameters:
+///   - configuration: The seed nodes and other client settings.
+///   - body: The work to do with the running client.
+/// - Returns: The result of `body`.
+/// - Throws: The error thrown by `body`, or any failure of `GrepvineClient.start()`.
+@discardableResult
+public func withClient<Value>(
+    _ configuration: GrepvineClientConfiguration, _ body: (GrepvineClient) async throws -> Value
+) async throws -> Value {
+    let client = Client(configuration)
+    try client.start()
+    do {
+        let value = try await body(client)
+        await client.shutdown()
+        return value
+    } catch {
+        await client.shutdown()
+        throw error
+    }
+}
+
+extension Client {
+    /// Sends a request to the node at `address`, or to any node if it is nil, and returns the
+    /// result.
+    func send<Output>(
+        _ typedRequest: TypedRequest<Output>, at address: Address?, timeout: Duration?
+    ) async throws(Failure) -> Output {
+        try await send(
+            typedRequest, of: address.map(PendingCall.Target.node) ?? .anyNode(first: nil),
+            timeout: timeout)
+    }
+
+    func send<Output>(
+        _ typedRequest: TypedRequest<Output>, of target: PendingCall.Target, timeout: Duration?
+    ) async throws(Failure) -> Output {
+        let reply = try await reply(to: typedRequest.request, from: target, timeout: timeout)
+        return try typedRequest.output(in: try reply.result.get())
+    }
+
+    /// Sends a request and waits for its reply.
+    func reply(
+        to request: Request, from target: PendingCall.Target, timeout: Duration?
+    ) async throws(Failure) -> PendingCall.Reply {
+        if Task.isCancelled { throw .taskCancelled }
+        let call = try submit(request, to: target, timeout: timeout ?? configuration.timeout)
+        return await awaitReply(to: call)
+    }
+
+    /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.
+    func submit(
+        _ request: Request, to target: PendingCall.Target, timeout: Duration,
+        isInternal: Bool = false
+    ) throws(Failure) -> PendingCall {
+        let dispatcher = try lifecycle.dispatcher()
+        let call = PendingCall(
+            request, to: target, timeout: timeout, at: SystemClock.instant(),
+            isInternal: isInternal)
+        if dispatcher.submissions.post(call) { return call }
+        if dispatcher.isStopping { throw .clientShutDown }
+        throw Failure(
+            .overloaded,
+            "the client's submission queue is full (\(dispatcher.submissions.capacity)"
+                + " calls); nothing was sent")
+    }
+
+    func awaitReply(to call: PendingCall) async -> PendingCall.Reply {
+        await withTaskCancellationHandler {
+            await call.reply()
+        } onCancel: {
+            cancel(call)
+        }
+    }
+
+    /// Fails the call with `cancelled` unless it has already completed.
+    func cancel(_ call: PendingCall) {
+        // If the dispatcher is not running, every call has already completed.
+        try? lifecycle.dispatcher().cancel(call)
+    }
+}

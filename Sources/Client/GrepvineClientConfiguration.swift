@@ -1,0 +1,109 @@
+public import GrepvineDistCore
+
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
+
+/// The settings of a `GrepvineClient`: seed nodes, routing, consistency levels, timeouts and
+/// limits.
+///
+/// `GrepvineClient.start()` fails with `badConfiguration` if a setting is out of range.
+public struct GrepvineClientConfiguration: Sendable {
+    /// The strategy for choosing the node that receives a request.
+    public enum Routing: Hashable, Sendable {
+        /// Sends each request directly to the owners of its key.
+        case direct
+        /// Sends every request to one address: a load balancer, or a node that forwards it to the
+        /// owners.
+        case proxy(GrepvineAddress)
+    }
+
+    /// The RPC addresses from which the client fetches the topology, tried in order. Any member can
+    /// be a seed, and direct routing needs at least one. Host names are resolved again for each
+    /// connection.
+    public var seeds: [GrepvineAddress]
+    /// The expected cluster name. A node of another cluster is rejected with `wrongCluster`. The
+    /// default, nil, accepts any name.
+    public var cluster: String?
+    /// The name that identifies this client in node logs. Defaults to `client`.
+    public var name = "client"
+    /// How requests are routed to nodes. Defaults to `.direct`.
+    public var routing = Routing.direct
+    /// The consistency level of reads that specify none. The default, nil, uses the node's default.
+    public var readConsistency: GrepvineConsistency?
+    /// The consistency level of writes that specify none. The default, nil, uses the node's
+    /// default.
+    public var writeConsistency: GrepvineConsistency?
+    /// The time limit for calls that specify none, including topology discovery, connecting and all
+    /// retries. Defaults to 5 seconds.
+    public var timeout = Duration.seconds(5)
+    /// The time limit for a grep, from its first batch to its last. The summary reports any
+    /// partitions not searched by then. Defaults to 30 seconds.
+    public var grepTimeout = Duration.seconds(30)
+    /// The time limit for one connection attempt, including the handshake. Must be positive;
+    /// defaults to 2 seconds.
+    public var connectTimeout = Duration.seconds(2)
+    /// The delay before reconnecting after the first failure. The delay doubles with each further
+    /// failure up to `maxBackoff`, and jitter shortens it by up to half. Must be positive; defaults
+    /// to 50 milliseconds.
+    public var minBackoff = Duration.milliseconds(50)
+    /// The maximum delay between connection attempts. Must be at least `minBackoff`; defaults to 1
+    /// second.
+    public var maxBackoff = Duration.seconds(1)
+    /// The maximum number of calls in flight per node, and of calls waiting for the topology.
+    /// Further calls fail with `overloaded`. Must be at least 1; defaults to 1,024.
+    public var maxInFlight = 1024
+    /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
+    /// MiB, fits a 16 MiB value and its key.
+    public var maxFrame = 17 << 20
+    /// How long a fan-out waits for an owner's reply. Only tests may raise it, because nodes rely
+    /// on this bound (decision 0010).
+    package var ownerTimeout = Duration.milliseconds(250)
+    /// Whether a slow read is also sent to one more owner (R3). Tests that count requests disable
+    /// it.
+    package var hedgesReads = true
+
+    /// Creates the encoder for `GrepvineClient.set(_:json:)`, once per call. Replace it to change
+    /// the date or key encoding strategy. The default sorts object keys.
+    public var jsonEncoder = Self.defaultJSONEncoder
+    /// Creates the decoder for `GrepvineClient.get(_:as:)`, once per call.
+    public var jsonDecoder: @Sendable () -> JSONDecoder = { JSONDecoder() }
+
+    /// Creates a configuration that discovers the cluster through `seeds` and sends requests
+    /// directly to the owners of each key. `cluster` is the expected cluster name, or nil to accept
+    /// any.
+    public init(seeds: [GrepvineAddress], cluster: String? = nil) {
+        self.seeds = seeds
+        self.cluster = cluster
+    }
+
+    /// Creates a configuration that sends every request to `proxy`, a load balancer or a single
+    /// node. `cluster` is the expected cluster name, or nil to accept any.
+    public init(proxy: GrepvineAddress, cluster: String? = nil) {
+        self.init(seeds: [proxy], cluster: cluster)
+        routing = .proxy(proxy)
+    }
+}
+
+extension ClientConfiguration {
+    /// A description of the first invalid setting, or nil if the configuration is valid.
+    var validationError: String? {
+        if seeds.isEmpty, case .direct = routing {
+            return "no seeds are configured; specify at least one node, such as 127.0.0.1:7946"
+        }
+        if maxInFlight < 1 { return "maxInFlight is \(maxInFlight), the minimum is 1" }
+        if maxFrame < 4096 || maxFrame > 1 << 30 {
+            return "maxFrame is \(maxFrame), it must be between 4096 and \(1 << 30)"
+        }
+        if connectTimeout <= .zero {
+            return "connectTimeout is \(connectTimeout), it must be positive"
+        }
+        if minBackoff <= .zero || maxBackoff < minBackoff {
+            return "minBackoff is \(minBackoff), it must be positive and at most"
+                + " maxBackoff (\(maxBackoff))"
+        }
+        return nil
+    }
+}

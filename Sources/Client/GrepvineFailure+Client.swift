@@ -1,0 +1,37 @@
+public import GrepvineDistCore
+
+extension Failure.Code {
+    /// The client has not been started, or has been shut down. Nothing was sent.
+    public static let notRunning = GrepvineFailure.Code(rawValue: "not-running")
+    /// `start()` or `run()` was called a second time.
+    public static let alreadyRunning = GrepvineFailure.Code(rawValue: "already-running")
+    /// No node could be reached. Check the seed addresses and the network.
+    public static let unreachable = GrepvineFailure.Code(rawValue: "unreachable")
+    /// A setting in the client configuration is invalid. The message names it.
+    public static let badConfiguration = GrepvineFailure.Code(rawValue: "bad-configuration")
+    /// A node's response does not match the request.
+    public static let badResponse = GrepvineFailure.Code(rawValue: "bad-response")
+    /// A value could not be encoded as JSON, or decoded as the requested type.
+    public static let badValue = GrepvineFailure.Code(rawValue: "bad-value")
+}
+
+extension Failure {
+    /// Whether the failure may be transient, so that a retry can succeed.
+    ///
+    /// Retrying a read is always safe. Retry a write only if `isDefinite` is also true, or pass the
+    /// failure's `version` as `retrying`.
+    public var isRetryable: Bool {
+        switch code {
+        case .unavailable, .unreachable, .timedOut, .overloaded, .notReady, .notOwner,
+            .disconnected, .conflict:
+            true
+        default: false
+        }
+    }
+
+    static let taskCancelled = Failure(.cancelled, "the task was cancelled")
+    static let neverStarted = Failure(
+        .notRunning, "the client is not running; call start() or run(), or use withClient")
+    static let clientShutDown = Failure(
+        .notRunning, "the client was shut down and cannot be restarted")
+}

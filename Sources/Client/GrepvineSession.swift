@@ -1,0 +1,145 @@
+public import GrepvineDistCore
+import GrepvineTransport
+
+/// A view of a client that provides read-your-writes consistency for reads and greps, even at level
+/// ONE.
+///
+/// The session tracks the version of each key that it reads or writes, and does not accept an older
+/// one. A read usually needs only one owner. It skips owners that are behind, and fails with
+/// `stale` if no owner with the version responds.
+///
+/// Use one session per user or task that must see its own writes. A session is safe to use from
+/// concurrent tasks.
+///
+///     let session = client.session()
+///     try await session.set("cart", "3 apples")
+///     let cart = try await session.get("cart")  // never an older cart
+public final class GrepvineSession: @unchecked Sendable {
+    // Sendable: `seen` is guarded by the lock.
+
+    private let client: Client
+    private let lock = Lock()
+    private var seen: SessionVersions
+
+    init(_ client: Client, capacity: Int) {
+        self.client = client
+        seen = SessionVersions(capacity: capacity)
+    }
+
+    /// Reads a key at level ONE, requiring at least the version that the session last saw.
+    ///
+    /// Once `hasUntrackedKeys` is true, keys that the session does not track are read at QUORUM
+    /// instead.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The entry, or nil if the key does not exist or has expired.
+    /// - Throws: `stale` if no responding owner has the version, or any other failure of
+    ///   `GrepvineClient.get`.
+    public func get(_ key: GrepvineKey, timeout: Duration? = nil) async throws(GrepvineFailure)
+        -> GrepvineEntry?
+    {
+        let minVersion = lock.withLock { seen.minVersion(of: key) }
+        var level = Consistency.one
+        var atLeast: Version?
+        switch minVersion {
+        case .none: break
+        case .version(let version): atLeast = version
+        case .unknown: level = .quorum
+        }
+        let entry = try await client.get(
+            key, consistency: level, atLeast: atLeast, timeout: timeout)
+        if let entry { record(entry.version, of: key) }
+        return entry
+    }
+
+    /// Writes a value and records its version in the session.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.set`. A write that throws
+    /// is not recorded, even if it may have been applied.
+    @discardableResult
+    public func set(
+        _ key: GrepvineKey, _ value: [UInt8], contentType: GrepvineContentType = .bytes,
+        expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        let receipt = try await client.set(
+            key, value, contentType: contentType, expiration: expiration,
+            consistency: consistency, timeout: timeout)
+        record(receipt.version, of: key)
+        return receipt
+    }
+
+    /// Writes a string as UTF-8 with content type `text`, and records its version in the session.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.set`.
+    @discardableResult
+    public func set(
+        _ key: GrepvineKey, _ text: String, expiration: GrepvineExpiration = .never,
+        consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        try await set(
+            key, Array(text.utf8), contentType: .text, expiration: expiration,
+            consistency: consistency, timeout: timeout)
+    }
+
+    /// Deletes a key and records the version of the deletion in the session.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.delete`.
+    @discardableResult
+    public func delete(
+        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+        let receipt = try await client.delete(key, consistency: consistency, timeout: timeout)
+        record(receipt.version, of: key)
+        return receipt
+    }
+
+    /// Searches the cluster like `GrepvineClient.grep`, using only owners that have the versions
+    /// this session has seen.
+    ///
+    /// If no live owner catches up in time, the results are incomplete and the summary lists
+    /// `stale` among its reasons. The versions of hits are recorded as long as the session has
+    /// spare capacity.
+    ///
+    /// When iteration starts, the tracked keys with the query's prefix are added to the query,
+    /// newest first, up to `GrepQuery.maxKeyVersions` keys and `maxKeyVersionBytes` bytes. Results
+    /// may be stale for keys beyond those limits and for untracked keys; see `hasUntrackedKeys`.
+    public func grep(
+        _ query: GrepQuery, after cursor: String? = nil, timeout: Duration? = nil
+    ) -> GrepStream {
+        var stream = client.grep(query, after: cursor, timeout: timeout)
+        stream.session = self
+        return stream
+    }
+
+    /// Whether the session has seen more keys than it can track. Untracked keys are read at QUORUM,
+    /// and a grep may return stale results for them.
+    public var hasUntrackedKeys: Bool { lock.withLock { seen.hasUntrackedKeys } }
+
+    func addingVersions(_ query: GrepQuery) -> GrepQuery {
+        var query = query
+        lock.withLock { seen.add(to: &query) }
+        return query
+    }
+
+    func record(_ hit: DocumentHit) {
+        lock.withLock { seen.recordWithoutEvicting(hit.version, of: hit.key) }
+    }
+
+    private func record(_ version: Version, of key: Key) {
+        guard version > .zero else { return }
+        lock.withLock { seen.record(version, of: key) }
+    }
+}
+
+extension Client {
+    /// Creates a session that provides read-your-writes consistency.
+    ///
+    /// - Parameter capacity: The maximum number of keys whose versions the session tracks, at least
+    ///   1. Beyond that, the oldest keys are evicted.
+    public func session(maxKeys capacity: Int = 10_000) -> GrepvineSession {
+        Session(self, capacity: capacity)
+    }
+}

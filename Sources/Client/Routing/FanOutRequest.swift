@@ -1,0 +1,115 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// A get or set that the client coordinates itself by sending it directly to the key's owners.
+/// Replies are counted by the same quorum coordinators that nodes use. Accessed only by the
+/// dispatcher thread.
+final class FanOutRequest {
+    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
+    // re-entry.
+    /// The request ID used on every link. One ID suffices because no owner is contacted twice.
+    let id: UInt64
+    let call: PendingCall
+    let key: Key
+    /// The links to the owners, in the coordinator's order.
+    let links: [NodeLink]
+    /// Exactly one of `read` and `write` is set.
+    @safe @exclusivity(unchecked) var read: ReadCoordinator?
+    @safe @exclusivity(unchecked) var write: WriteCoordinator?
+    /// One bit per index of `links`, set while that owner's reply is pending.
+    @safe @exclusivity(unchecked) private var pendingMask: UInt64 = 0
+    /// One bit per index of `links`, set if the value was requested from that owner.
+    @safe @exclusivity(unchecked) private var valueMask: UInt64 = 0
+    /// The start time of a read, used for latency samples; nil after a hedge or an owner timeout.
+    @safe @exclusivity(unchecked) var startedAt: Instant?
+    /// The time at which a read is hedged to one more owner (R3).
+    @safe @exclusivity(unchecked) var hedgeAt = Instant.distantFuture
+    /// The time after which owners that have not replied are considered unresponsive.
+    @safe @exclusivity(unchecked) var ownerDeadline: Instant
+    /// True once a write has reached its consistency level. Other owners' replies may still be
+    /// pending.
+    @safe @exclusivity(unchecked) var isAcknowledged = false
+    /// The write may get a new version, because no read at QUORUM can ever find the current one.
+    var mayUseNewVersion = false
+    /// The number of owners contacted so far, which form a prefix of `links`.
+    @safe @exclusivity(unchecked) private(set) var sentCount = 0
+
+    static let maxOwners = UInt64.bitWidth
+
+    init(_ id: UInt64, _ call: PendingCall, _ key: Key, _ links: [NodeLink], ownerDeadline: Instant)
+    {
+        self.id = id
+        self.call = call
+        self.key = key
+        self.links = links
+        self.ownerDeadline = ownerDeadline
+    }
+
+    var hasPendingReplies: Bool { pendingMask != 0 }
+
+    func isPending(_ index: Int) -> Bool { pendingMask >> index & 1 == 1 }
+
+    func wantsValue(of index: Int) -> Bool { valueMask >> index & 1 == 1 }
+
+    /// Marks a request to the next owner as pending, and returns the link to send it on.
+    func beginNextRequest(forValue: Bool = false) -> NodeLink {
+        let link = links[sentCount]
+        pendingMask |= 1 << sentCount
+        if forValue { valueMask |= 1 << sentCount }
+        sentCount += 1
+        link.pendingFanOutCount += 1
+        return link
+    }
+
+    /// Ends the pending request on a link and returns the link's index, or nil if none is pending.
+    func endRequest(on link: NodeLink) -> Int? {
+        for index in 0..<sentCount where isPending(index) && links[index] === link {
+            pendingMask &= ~(1 << index)
+            link.pendingFanOutCount -= 1
+            return index
+        }
+        return nil
+    }
+
+    /// Ends all pending requests.
+    func endAllRequests() {
+        for index in 0..<sentCount where isPending(index) { links[index].pendingFanOutCount -= 1 }
+        pendingMask = 0
+    }
+
+    /// Marks the links of all owners that have not replied as unresponsive.
+    func markUnresponsive() {
+        for index in 0..<sentCount where isPending(index) { links[index].isUnresponsive = true }
+    }
+}
+
+/// The fan-outs in flight, by request ID. IDs are consecutive, so a lookup is an array access.
+struct FanOutTable {
+    private var entries: [FanOutRequest?] = []
+    /// All entries before this index have been removed.
+    private var head = 0
+    /// The ID of the entry at index 0.
+    private var firstID: UInt64 = 1
+
+    var nextID: UInt64 { firstID + UInt64(entries.count) }
+
+    /// A snapshot of the fan-outs in flight, oldest first.
+    var all: [FanOutRequest] { entries[head...].compactMap(\.self) }
+
+    subscript(id: UInt64) -> FanOutRequest? {
+        id >= firstID && id < nextID ? entries[Int(id - firstID)] : nil
+    }
+
+    /// Adds a fan-out, whose ID must be `nextID`.
+    mutating func append(_ fanOut: FanOutRequest) { entries.append(fanOut) }
+
+    mutating func remove(_ id: UInt64) {
+        guard id >= firstID else { return }
+        entries[Int(id - firstID)] = nil
+        while head < entries.count, entries[head] == nil { head += 1 }
+        guard head >= 256, head >= entries.count / 2 else { return }
+        entries.removeFirst(head)
+        firstID += UInt64(head)
+        head = 0
+    }
+}

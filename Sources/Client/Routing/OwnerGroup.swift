@@ -1,0 +1,54 @@
+import GrepvineDistCore
+
+/// The links and IDs of a partition's owners, in the order in which a fan-out contacts them.
+struct OrderedOwners {
+    let links: [NodeLink]
+    let ids: [NodeID]
+
+    init(_ links: [NodeLink]) { (self.links, ids) = (links, links.map(\.member)) }
+}
+
+/// The links to a partition's owners, computed once per topology.
+final class OwnerGroup {
+    /// The owners in the topology's order of preference.
+    let preferred: OrderedOwners
+    /// Whether the client can count these owners' replies itself. False if there are too many, or
+    /// if two share a link because one has moved to the address that the topology lists for the
+    /// other.
+    let supportsFanOut: Bool
+    /// Every rotation of the owners, sorted by member index.
+    private let rotations: [OrderedOwners]
+
+    init(_ indexes: ArraySlice<UInt16>, among members: [NodeLink]) {
+        preferred = OrderedOwners(indexes.map { members[Int($0)] })
+        let sorted = indexes.sorted().map { members[Int($0)] }
+        supportsFanOut =
+            (1...FanOutRequest.maxOwners).contains(indexes.count)
+            && Set(preferred.ids).count == indexes.count
+        rotations = sorted.indices.map { OrderedOwners(Array(sorted[$0...] + sorted[..<$0])) }
+    }
+
+    /// Returns a rotation that is the same for all partitions with these owners, and changes every
+    /// 256 fan-outs. Concurrent reads then share batch frames, while the load is still spread over
+    /// all owners.
+    func order(for id: UInt64) -> OrderedOwners { rotations[Int(id / 256) % rotations.count] }
+}
+
+/// A lazily filled cache of the owner group of each partition.
+struct OwnerGroupCache {
+    private var byPartition = [OwnerGroup?](repeating: nil, count: Partition.count)
+    /// Partitions with the same owners share one group, which improves CPU cache locality.
+    private var byOwners: [ArraySlice<UInt16>: OwnerGroup] = [:]
+
+    subscript(partition: Partition) -> OwnerGroup? { byPartition[Int(partition.number)] }
+
+    mutating func make(_ partition: Partition, _ topology: Topology, _ members: [NodeLink])
+        -> OwnerGroup
+    {
+        let indexes = topology.ownerIndexes(of: partition)
+        let group = byOwners[indexes] ?? OwnerGroup(indexes, among: members)
+        byOwners[indexes] = group
+        byPartition[Int(partition.number)] = group
+        return group
+    }
+}

@@ -1,0 +1,104 @@
+import GrepvineDistCore
+
+/// A request paired with a function that extracts the expected result from its response.
+struct TypedRequest<Output: Sendable>: Sendable {
+    let request: Request
+    /// Extracts the result, or returns nil if the response is of another kind.
+    private let extract: @Sendable (Response) -> Output?
+
+    private init(_ request: Request, _ extract: @escaping @Sendable (Response) -> Output?) {
+        self.request = request
+        self.extract = extract
+    }
+
+    /// Returns the result contained in a response.
+    ///
+    /// - Throws: `badResponse` if the response is of another kind. A write may then have been
+    ///   applied.
+    func output(in response: Response) throws(Failure) -> Output {
+        guard let value = extract(response) else {
+            throw request.isRead ? .unexpectedResponse : .unexpectedResponse.indefinite
+        }
+        return value
+    }
+}
+
+extension Failure {
+    static let unexpectedResponse = Failure(
+        .badResponse, "the node's response does not match the request")
+}
+
+extension TypedRequest<Topology> {
+    static var topology: Self {
+        Self(.topology) { if case .topology(let topology) = $0 { topology } else { nil } }
+    }
+}
+
+extension TypedRequest<[MemberStatus]> {
+    static var members: Self {
+        Self(.members) { if case .members(let members) = $0 { members } else { nil } }
+    }
+}
+
+extension TypedRequest<KeyPlacement> {
+    static func placement(of key: Key) -> Self {
+        Self(.explain(key)) {
+            if case .explanation(let placement) = $0 { placement } else { nil }
+        }
+    }
+}
+
+extension TypedRequest<[SettingValue]> {
+    static var settings: Self {
+        Self(.settings) { if case .settings(let settings) = $0 { settings } else { nil } }
+    }
+}
+
+extension TypedRequest<KeyringReport> {
+    static func keyring(_ request: KeyringRequest) -> Self {
+        Self(.keyring(request)) { if case .keyring(let report) = $0 { report } else { nil } }
+    }
+}
+
+extension TypedRequest<RepairReport> {
+    static func repair(_ request: RepairRequest) -> Self {
+        Self(.repair(request)) { if case .repair(let report) = $0 { report } else { nil } }
+    }
+}
+
+extension TypedRequest<NodeHealth> {
+    static var health: Self {
+        Self(.health) { if case .health(let health) = $0 { health } else { nil } }
+    }
+}
+
+extension TypedRequest<ChaosReport> {
+    static func chaos(_ request: ChaosRequest) -> Self {
+        Self(.chaos(request)) { if case .chaos(let report) = $0 { report } else { nil } }
+    }
+}
+
+extension TypedRequest<Entry?> {
+    static func entry(
+        of key: Key, _ level: Consistency?, atLeast: Version? = nil
+    ) -> Self {
+        Self(.get(key, level, atLeast: atLeast)) {
+            if case .entry(let entry) = $0 { .some(entry) } else { nil }
+        }
+    }
+}
+
+extension TypedRequest<WriteReceipt> {
+    /// Wraps a set, delete or expire request, whose result is a write receipt.
+    static func receipt(for request: Request) -> Self {
+        Self(request) { if case .written(let receipt) = $0 { receipt } else { nil } }
+    }
+}
+
+extension TypedRequest<(reply: CommandReply, version: Version)> {
+    static func outcome(of command: AtomicCommand, on key: Key) -> Self {
+        Self(.atomic(key, command)) {
+            if case .atomic(let reply, let version) = $0 { (reply, version) } else { nil }
+        }
+    }
+}

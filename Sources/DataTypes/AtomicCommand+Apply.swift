@@ -1,0 +1,89 @@
+package import GrepvineDistCore
+
+/// Executes an atomic command on the value of its key.
+extension AtomicCommand {
+    /// The inputs of a command other than its arguments and the key's value.
+    package struct Context: Sendable {
+        package var now: WallTime
+        /// Microseconds past `now`, below 1,000. No two commands on a node get the same time,
+        /// because scripts derive unique names from it.
+        package var microseconds: Int64
+        /// The maximum size of a value that a command may produce, in bytes.
+        package var maxValueSize: Int
+        /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
+        /// nil if the value was modified after it was read.
+        package var version: Version?
+
+        package init(
+            now: WallTime, microseconds: Int64 = 0, maxValueSize: Int, version: Version? = nil
+        ) {
+            self.now = now
+            self.microseconds = microseconds
+            self.maxValueSize = maxValueSize
+            self.version = version
+        }
+    }
+
+    typealias Handler =
+        @Sendable (inout StoredValue?, CommandArguments, Context) throws(CommandFailure) ->
+        CommandReply
+
+    /// The definitions of all atomic commands that Redis clients can send.
+    package static let commands: [CommandDefinition] =
+        stringCommands + bitmapCommands + expiryCommands + hashCommands + hashFieldCommands
+        + hashExpireCommands + listCommands + setCommands + sortedSetCommands
+        + streamCommands + consumerGroupCommands + geoCommands + hyperLogLogCommands + dumpCommands
+
+    private static let handlers: [String: Handler] = Dictionary(
+        uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [("together", batchHandler)])
+
+    package static func isKnown(_ name: String) -> Bool { handlers[name] != nil }
+
+    private static let readOnlyCommands = Set(commands.lazy.filter { !$0.isWrite }.map(\.name))
+
+    /// Whether the command can modify the value. A write command may still turn out to change
+    /// nothing.
+    package var mayWrite: Bool { !Self.readOnlyCommands.contains(name) && !isCollectionRead }
+
+    /// Applies the command to the value and returns the reply. An error reply leaves the value
+    /// unchanged.
+    package func apply(to value: inout StoredValue?, _ context: Context) -> CommandReply {
+        guard !isNoOp else { return value.map { .bytes($0.bytes) } ?? .null }
+        if let reply = apply(toChunksOf: &value, context) { return reply }
+        if let count = push(to: &value, context) { return .count(count) }
+        return apply(toLinesOf: &value, context) ?? applyToAllElements(of: &value, context)
+    }
+
+    /// Applies the command as one of a batch on the same key, so that a collection is parsed only
+    /// once.
+    package func apply(inBatchTo value: inout StoredValue?, _ context: Context)
+        -> CommandReply
+    {
+        if let reply = apply(toChunksOf: &value, context) { return reply }
+        if let reply = apply(toLinesOf: &value, context) { return reply }
+        if name != "together" { value?.parse() }
+        return apply(to: &value, context)
+    }
+
+    /// The general path: runs the command's handler on the entire value and enforces the size
+    /// limit.
+    func applyToAllElements(of value: inout StoredValue?, _ context: Context) -> CommandReply {
+        guard let handler = Self.handlers[name] else {
+            return .error("ERR '\(name)' is not a single-key command")
+        }
+        var changed = value
+        do throws(CommandFailure) {
+            let reply = try handler(&changed, CommandArguments(arguments), context)
+            guard changed?.isLarger(than: context.maxValueSize) != true else {
+                return .error(
+                    "ERR the value would have \(changed?.bytes.count ?? 0) bytes, the limit is"
+                        + " \(context.maxValueSize) (max-value-size); nothing was written")
+            }
+            value = changed
+            return reply
+        } catch {
+            value?.missingChunks = error.missingChunks
+            return error.missingChunks.isEmpty ? .error(error.text) : .null
+        }
+    }
+}

@@ -1,0 +1,270 @@
+import GrepvineDistCore
+
+extension AtomicCommand {
+    /// The single-key bitmap commands. Bit 0 is the most significant bit of the first byte.
+    static let bitmapCommands: [CommandDefinition] = [
+        .writes(
+            "setbit", 4, "bitmap",
+            "Sets or clears the bit at an offset and returns its previous value."
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            let offset = try bitOffset(arguments[1], context)
+            guard let bit = Int64(decimal: try arguments[2]), bit == 0 || bit == 1 else {
+                throw CommandFailure(text: "ERR bit is not an integer or out of range")
+            }
+            var bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
+            let old = bitmap.read(offset, width: 1)
+            bitmap.write(UInt64(bit), at: offset, width: 1)
+            store(bitmap, in: &value)
+            return .integer(Int64(old))
+        },
+        .reads(
+            "getbit", 3, "bitmap",
+            "Returns the bit at an offset, or 0 beyond the end of the string."
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            let offset = try bitOffset(arguments[1], context)
+            return .integer(
+                Int64(Bitmap(try stringValue(value)?.bytes ?? []).read(offset, width: 1)))
+        },
+        .reads("bitcount", -2, "bitmap", "Counts the set bits in a string or in a range of it.") {
+            (value, arguments, _) throws(CommandFailure) in
+            // As in Redis, validate the arguments before checking the key's type.
+            if arguments.count > 1 { _ = try bitRange(arguments, 1, of: 0) }
+            let bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
+            guard arguments.count > 1 else {
+                return .count(bitmap.countSetBits(in: 0..<bitmap.count))
+            }
+            return .count(bitmap.countSetBits(in: try bitRange(arguments, 1, of: bitmap.count)))
+        },
+        .reads(
+            "bitpos", -3, "bitmap",
+            "Returns the position of the first set or clear bit in a string."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            let bit = try arguments.integer(1)
+            guard bit == 0 || bit == 1 else {
+                throw CommandFailure(text: "ERR The bit argument must be 1 or 0.")
+            }
+            if arguments.count > 2 { _ = try bitRange(arguments, 2, of: 0) }
+            guard let stored = try stringValue(value) else { return .integer(bit == 0 ? 0 : -1) }
+            let bitmap = Bitmap(stored.bytes)
+            let range =
+                arguments.count > 2
+                ? try bitRange(arguments, 2, of: bitmap.count) : 0..<bitmap.count
+            if let offset = bitmap.first(UInt64(bit), in: range) { return .count(offset) }
+            // Without an end argument, the string counts as padded with zero bits on the right.
+            let isOpen = arguments.count < 4 && bit == 0 && !range.isEmpty
+            return isOpen ? .count(bitmap.count) : .integer(-1)
+        },
+        .writes(
+            "bitfield", -2, "bitmap",
+            "Reads, sets and increments integer fields of arbitrary width in a string.",
+            bitField),
+        .reads(
+            "bitfield_ro", -2, "bitmap", "Reads integer fields of arbitrary width from a string."
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            for index in stride(from: 1, to: arguments.count, by: 3) {
+                guard try arguments.option(index) == "GET" else {
+                    throw CommandFailure(text: "ERR BITFIELD_RO only supports the GET subcommand")
+                }
+            }
+            var copy = value
+            return try bitField(&copy, arguments, context)
+        },
+    ]
+
+    private static func store(_ bitmap: Bitmap, in value: inout StoredValue?) {
+        value = StoredValue(bitmap.bytes, expiry: value?.expiry)
+    }
+
+    private static func bitOffset(
+        _ argument: [UInt8], _ context: Context, width: Int = 1
+    ) throws(CommandFailure) -> Int {
+        guard let offset = Int64(decimal: argument), offset >= 0, offset <= 1 << 40 else {
+            throw CommandFailure(text: "ERR bit offset is not an integer or out of range")
+        }
+        guard (Int(offset) + width + 7) / 8 <= context.maxValueSize else {
+            throw CommandFailure(
+                text:
+                    "ERR the value would have \((Int(offset) + width + 7) / 8) bytes, the limit is"
+                    + " \(context.maxValueSize) (max-value-size); nothing was written")
+        }
+        return Int(offset)
+    }
+
+    /// Parses `START [END [BYTE | BIT]]` at `index` into a range of bit offsets within `count`
+    /// bits.
+    private static func bitRange(
+        _ arguments: CommandArguments, _ index: Int, of count: Int
+    ) throws(CommandFailure) -> Range<Int> {
+        guard arguments.count <= index + 3 else { throw .syntax }
+        var unit = 8
+        if arguments.count == index + 3 {
+            switch try arguments.option(index + 2) {
+            case "BYTE": break
+            case "BIT": unit = 1
+            default: throw .syntax
+            }
+        }
+        let first = try arguments.integer(index)
+        let last = arguments.count > index + 1 ? try arguments.integer(index + 1) : -1
+        let range = clampedRange(first, last, of: count / unit)
+        return range.lowerBound * unit..<range.upperBound * unit
+    }
+
+    private enum Overflow { case wrap, saturate, fail }
+
+    /// Implements `BITFIELD key [GET TYPE OFFSET | SET TYPE OFFSET VALUE | INCRBY TYPE OFFSET
+    /// INCREMENT | OVERFLOW …]…`.
+    private static let bitField: Handler = { (value, arguments, context) throws(CommandFailure) in
+        var bitmap = Bitmap(try stringValue(value)?.bytes ?? [])
+        var overflow = Overflow.wrap
+        var replies: [CommandReply] = []
+        var hasWritten = false
+        var index = 1
+        while index < arguments.count {
+            let option = try arguments.option(index)
+            if option == "OVERFLOW" {
+                switch try arguments.option(index + 1) {
+                case "WRAP": overflow = .wrap
+                case "SAT": overflow = .saturate
+                case "FAIL": overflow = .fail
+                default: throw CommandFailure(text: "ERR Invalid OVERFLOW type specified")
+                }
+                index += 2
+                continue
+            }
+            guard ["GET", "SET", "INCRBY"].contains(option) else { throw .syntax }
+            let type = try BitFieldType(try arguments[index + 1])
+            let offset = try bitFieldOffset(arguments[index + 2], type, context)
+            let old = type.number(bitmap.read(offset, width: type.width))
+            index += 3
+            guard option != "GET" else {
+                replies.append(.integer(old))
+                continue
+            }
+            let (new, didOverflow) = type.add(
+                option == "SET" ? 0 : old, plus: try arguments.integer(index),
+                saturating: overflow == .saturate)
+            index += 1
+            guard !didOverflow || overflow != .fail else {
+                replies.append(.null)
+                continue
+            }
+            bitmap.write(UInt64(bitPattern: new), at: offset, width: type.width)
+            hasWritten = true
+            replies.append(.integer(option == "SET" ? old : new))
+        }
+        if hasWritten { store(bitmap, in: &value) }
+        return .array(replies)
+    }
+
+    /// Parses a BITFIELD offset. With a `#` prefix it is a multiple of the type's width: `#3` is
+    /// the fourth field.
+    private static func bitFieldOffset(
+        _ argument: [UInt8], _ type: BitFieldType, _ context: Context
+    ) throws(CommandFailure) -> Int {
+        guard argument.first == UInt8(ascii: "#") else {
+            return try bitOffset(argument, context, width: type.width)
+        }
+        let (offset, overflow) = (Int64(decimal: Array(argument.dropFirst())) ?? -1)
+            .multipliedReportingOverflow(by: Int64(type.width))
+        return try bitOffset(
+            Array(String(overflow ? -1 : offset).utf8), context, width: type.width)
+    }
+}
+
+/// The integer type of a BITFIELD field, such as `u8` or `i16`.
+private struct BitFieldType {
+    let isSigned: Bool
+    let width: Int
+
+    init(_ argument: [UInt8]) throws(CommandFailure) {
+        isSigned = argument.first == UInt8(ascii: "i")
+        guard isSigned || argument.first == UInt8(ascii: "u"),
+            let width = Int64(decimal: Array(argument.dropFirst())),
+            (1...(isSigned ? 64 : 63)).contains(width)
+        else {
+            throw CommandFailure(
+                text: "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not"
+                    + " supported but i64 is.")
+        }
+        self.width = Int(width)
+    }
+
+    func number(_ bits: UInt64) -> Int64 {
+        let unused = 64 - width
+        return isSigned
+            ? Int64(bitPattern: bits << UInt64(unused)) >> Int64(unused) : Int64(bits)
+    }
+
+    /// Adds two numbers, wrapping or saturating to this type's range, and reports whether the sum
+    /// overflowed.
+    func add(
+        _ number: Int64, plus step: Int64, saturating: Bool
+    ) -> (Int64, didOverflow: Bool) {
+        let highest = Int64(bitPattern: UInt64.max >> UInt64(64 - width + (isSigned ? 1 : 0)))
+        let lowest = isSigned ? -highest - 1 : 0
+        let (sum, overflow) = number.addingReportingOverflow(step)
+        guard overflow || !(lowest...highest).contains(sum) else { return (sum, false) }
+        guard saturating else { return (self.number(UInt64(bitPattern: sum) & mask), true) }
+        return (step < 0 ? lowest : highest, true)
+    }
+
+    private var mask: UInt64 { UInt64.max >> UInt64(64 - width) }
+}
+
+/// A byte string addressed by bit offset, most significant bit first.
+struct Bitmap {
+    private(set) var bytes: [UInt8]
+
+    init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+    var count: Int { bytes.count * 8 }
+
+    func read(_ offset: Int, width: Int) -> UInt64 {
+        var number: UInt64 = 0
+        for bit in offset..<offset + width {
+            let byte = bit / 8 < bytes.count ? bytes[bit / 8] : 0
+            number = number << 1 | UInt64(byte >> UInt8(7 - bit % 8) & 1)
+        }
+        return number
+    }
+
+    /// Writes the lowest `width` bits of `number`, growing the string with zero bytes if needed.
+    mutating func write(_ number: UInt64, at offset: Int, width: Int) {
+        let missing = (offset + width + 7) / 8 - bytes.count
+        if missing > 0 { bytes += [UInt8](repeating: 0, count: missing) }
+        for bit in offset..<offset + width {
+            let mask = UInt8(1) << UInt8(7 - bit % 8)
+            let isSet = number >> UInt64(offset + width - 1 - bit) & 1 == 1
+            if isSet { bytes[bit / 8] |= mask } else { bytes[bit / 8] &= ~mask }
+        }
+    }
+
+    func countSetBits(in range: Range<Int>) -> Int {
+        let head = range.lowerBound..<min(range.upperBound, (range.lowerBound + 7) / 8 * 8)
+        let tail = max(head.upperBound, range.upperBound / 8 * 8)..<range.upperBound
+        return bytes[head.upperBound / 8..<tail.lowerBound / 8].reduce(0) {
+            $0 + $1.nonzeroBitCount
+        }
+            + (Array(head) + Array(tail)).count { read($0, width: 1) == 1 }
+    }
+
+    func first(_ bit: UInt64, in range: Range<Int>) -> Int? {
+        let skippedByte: UInt8 = bit == 1 ? 0 : 0xff
+        var offset = range.lowerBound
+        while offset < range.upperBound {
+            if offset % 8 == 0, bytes[offset / 8] == skippedByte {
+                offset += 8
+            } else if read(offset, width: 1) == bit {
+                return offset
+            } else {
+                offset += 1
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,394 @@
+package import GrepvineDistCore
+
+/// A list that is too large for one record (decision 0048). The root record holds the elements at
+/// both ends, in the usual text format. The elements in between are stored in *chunks* of the same
+/// format, each under its own key that is written only once. A push or pop therefore writes a few
+/// kilobytes, even on a very long list.
+///
+/// The root record begins with a line of four numbers: the size of the chunk index, the size of the
+/// head, and the element count and size of all chunks. One line per chunk follows, with its name,
+/// element count and size, and then the head and the tail. Header and index lines begin with a tab,
+/// which no element line does.
+package struct ChunkedList: Sendable {
+    package struct Chunk: Hashable, Sendable {
+        /// The suffix that is appended to the list's key to form the chunk's key.
+        let name: [UInt8]
+        let elements: Int
+        let bytes: Int
+    }
+
+    /// The lines of the first elements, stored in the root record.
+    var head: [UInt8]
+    /// The lines of the last elements, stored in the root record.
+    var tail: [UInt8]
+    /// The chunk index, one line per chunk. It stays unparsed because most commands only copy it.
+    private var index: [UInt8]
+    private var chunkTotals: (elements: Int, bytes: Int)
+
+    /// The maximum number of bytes that one command can load. They must fit into one frame between
+    /// nodes.
+    static let maxLoadSize = 15 << 20
+
+    private static let tab = CollectionText.tab
+    private static let lineFeed = CollectionText.lineFeed
+
+    /// Parses a root record. Returns nil if it is malformed.
+    package init?(_ text: [UInt8]) {
+        guard let end = text.firstIndex(of: Self.lineFeed), end < 100,
+            let sizes = Self.fields(of: text[...end])?.map({ Int64(decimal: $0) ?? -1 }),
+            sizes.count == 4, sizes.allSatisfy({ $0 >= 0 && $0 < 1 << 40 })
+        else { return nil }
+        let start = end + 1
+        guard Int(sizes[0] + sizes[1]) <= text.count - start else { return nil }
+        let (first, last) = (start + Int(sizes[0]), start + Int(sizes[0] + sizes[1]))
+        index = Array(text[start..<first])
+        head = Array(text[first..<last])
+        tail = Array(text[last...])
+        chunkTotals = (Int(sizes[2]), Int(sizes[3]))
+    }
+
+    /// Returns nil if the value is not a valid chunked list.
+    package init?(of value: StoredValue) {
+        guard value.contentType == .chunkedList else { return nil }
+        self.init(value.bytes)
+    }
+
+    private init(unchunked text: [UInt8]) {
+        (head, tail, index, chunkTotals) = (text, [], [], (0, 0))
+    }
+
+    /// Splits a line that begins with a tab into its tab-separated fields.
+    private static func fields(of line: ArraySlice<UInt8>) -> [[UInt8]]? {
+        guard line.first == tab, line.last == lineFeed else { return nil }
+        return line.dropFirst().dropLast().split(separator: tab, omittingEmptySubsequences: false)
+            .map { Array($0) }
+    }
+
+    package var text: [UInt8] {
+        let sizes = [index.count, head.count, chunkTotals.elements, chunkTotals.bytes]
+        var text: [UInt8] = []
+        text.reserveCapacity(index.count + head.count + tail.count + 64)
+        for size in sizes { text += "\t\(size)".utf8 }
+        text.append(Self.lineFeed)
+        text += index
+        text += head
+        text += tail
+        return text
+    }
+
+    var count: Int {
+        CollectionText.count(head) + CollectionText.count(tail) + chunkTotals.elements
+    }
+
+    var bytes: Int { head.count + tail.count + chunkTotals.bytes }
+
+    var hasChunks: Bool { !index.isEmpty }
+
+    /// The chunks in list order.
+    var chunks: [Chunk] {
+        index.split(separator: Self.lineFeed).compactMap { Self.chunk($0) }
+    }
+
+    private static func chunk(_ line: ArraySlice<UInt8>) -> Chunk? {
+        let fields = line.dropFirst().split(separator: tab)
+        guard fields.count == 3 else { return nil }
+        return Chunk(
+            name: Array(fields[0]), elements: number(fields[1]), bytes: number(fields[2]))
+    }
+
+    /// Parses decimal digits without validation, for speed: an index can have thousands of numbers.
+    private static func number(_ digits: ArraySlice<UInt8>) -> Int {
+        digits.reduce(0) { $0 &* 10 &+ Int($1 &- UInt8(ascii: "0")) }
+    }
+
+    /// Returns the chunk next to the head or the tail.
+    func chunk(atHead: Bool) -> Chunk? {
+        Self.chunk(index[line(atHead: atHead)].dropLast())
+    }
+
+    /// Returns the byte range of the first or last index line, including its line feed.
+    private func line(atHead: Bool) -> Range<Int> {
+        atHead
+            ? 0..<(index.firstIndex(of: Self.lineFeed) ?? -1) + 1
+            : (index.dropLast().lastIndex(of: Self.lineFeed) ?? -1) + 1..<index.count
+    }
+
+    var names: [[UInt8]] { chunks.map(\.name) }
+
+    /// Returns the chunk names in the root record of a chunked collection of any type. A name is
+    /// the first field of each line that begins with a tab, except the first line.
+    package static func names(in text: [UInt8]) -> [[UInt8]] {
+        text.first == tab ? names(of: text, from: 0, to: text.count) : []
+    }
+
+    /// Returns the chunk names on the lines that begin in `start..<end`, skipping the record's
+    /// header line.
+    private static func names(of text: [UInt8], from start: Int, to end: Int) -> [[UInt8]] {
+        var names: [[UInt8]] = []
+        var start = start > 0 ? start : (text.firstIndex(of: lineFeed) ?? text.count) + 1
+        while start < end, text[start] == tab {
+            let name = text[(start + 1)...].prefix { $0 != tab && $0 != lineFeed }
+            if !name.isEmpty { names.append(Array(name)) }
+            start = CollectionText.end(ofFirst: 1, in: text, from: name.endIndex)
+        }
+        return names
+    }
+
+    /// Returns the chunk names that occur in the `old` root record but not in the `new` one.
+    package static func names(in old: [UInt8], missingFrom new: [UInt8]) -> [[UInt8]] {
+        // Skip the common prefix and suffix, which cover almost all lines.
+        let (first, last) = unsafe (old.span.bytes, new.span.bytes)
+        let commonLength = min(first.byteCount, last.byteCount)
+        var (start, end) = (0, 0)
+        while start + 8 <= commonLength, first.loadUInt64(start) == last.loadUInt64(start) {
+            start += 8
+        }
+        while end + 8 <= commonLength - start,
+            first.loadUInt64(first.byteCount - end - 8) == last.loadUInt64(last.byteCount - end - 8)
+        {
+            end += 8
+        }
+        while start > 0, old[start - 1] != lineFeed { start -= 1 }
+        let remaining = Set(names(of: new, from: start, to: new.count - end))
+        return names(of: old, from: start, to: old.count - end).filter { !remaining.contains($0) }
+    }
+
+    /// Returns all elements as the text of an unchunked list.
+    func text(with chunks: [[UInt8]: [UInt8]]) -> [UInt8] {
+        names.reduce(head) { $0 + (chunks[$1] ?? []) } + tail
+    }
+
+    // MARK: Chunks
+
+    /// The byte between the collection's key and the chunk's name in a chunk key.
+    private static let separator = UInt8(ascii: "#")
+
+    package static func chunkKey(of chunk: [UInt8], in list: Key) -> Key {
+        Key(list.bytes + [separator] + chunk)
+    }
+
+    /// Splits a chunk key into the collection's key and the chunk's name. Returns nil if the key
+    /// has no separator.
+    package static func parseChunkKey(of chunk: Key) -> (list: Key, name: [UInt8])? {
+        guard let position = chunk.bytes.lastIndex(of: separator), position > 0 else { return nil }
+        return (Key(Array(chunk.bytes[..<position])), Array(chunk.bytes[(position + 1)...]))
+    }
+
+    /// The maximum length of a chunk name, in bytes. Checking against it ensures that either all
+    /// names fit after a key or none does.
+    private static let maxNameLength = 32
+
+    /// Returns a unique chunk name whose key is in the same partition as the collection, so that
+    /// both have the same owners. Returns nil if the key would be too long.
+    static func makeChunkName(_ number: Int, _ version: Version, _ list: Key) -> [UInt8]? {
+        let partition = Partition(of: list)
+        let versionHash = FastHash.fold(version.clock.rawValue, version.origin)
+        let base = "\(String(versionHash, radix: 36)).\(String(number, radix: 36))-"
+        var name = Array(base.utf8) + Array(repeating: UInt8(ascii: "0"), count: 4)
+        guard list.bytes.count + 1 + maxNameLength <= Key.maxLength else { return nil }
+        var key = list.bytes + [separator] + name
+        // About one name in a thousand hashes to the partition, so candidates are generated in
+        // place without allocating.
+        for salt in 0..<1 << 16 {
+            var rest = salt
+            for position in 1...4 {
+                let digit = UInt8(rest % 36)
+                key[key.count - position] = digit < 10 ? 48 + digit : 87 + digit
+                rest /= 36
+            }
+            if unsafe Slot(of: key.span.bytes).partition == partition {
+                name = Array(key.suffix(name.count))
+                return name
+            }
+        }
+        return nil
+    }
+
+    /// Moves the chunk next to the head or the tail into the root record.
+    mutating func inlineChunk(atHead: Bool, _ text: [UInt8]) {
+        guard let chunk = chunk(atHead: atHead) else { return }
+        chunkTotals.elements -= chunk.elements
+        chunkTotals.bytes -= chunk.bytes
+        index.removeSubrange(line(atHead: atHead))
+        if atHead { head += text } else { tail.insert(contentsOf: text, at: 0) }
+    }
+
+    /// Drops up to `count` elements from the head or the tail in the root record.
+    ///
+    /// - Returns: The number of elements that remain to be dropped.
+    mutating func dropInline(_ count: Int, atHead: Bool) -> Int {
+        let available = CollectionText.count(atHead ? head : tail)
+        if atHead {
+            head.removeSubrange(..<CollectionText.end(ofFirst: count, in: head))
+        } else {
+            tail.removeSubrange(CollectionText.start(ofLast: count, in: tail)...)
+        }
+        return max(0, count - available)
+    }
+
+    /// Drops elements at one end, first from the root record and then as entire chunks. Returns the
+    /// number that remain to be dropped from the next chunk.
+    mutating func dropChunks(_ count: Int, atHead: Bool) -> Int {
+        var remaining = count
+        while remaining > 0 {
+            remaining = dropInline(remaining, atHead: atHead)
+            guard remaining > 0, let chunk = chunk(atHead: atHead), chunk.elements <= remaining
+            else { break }
+            inlineChunk(atHead: atHead, [])
+            remaining -= chunk.elements
+        }
+        return remaining
+    }
+
+    /// Continues dropping elements into the opposite end, once no chunks lie between head and tail.
+    mutating func dropFromOppositeEnd(_ count: Int, atHead: Bool) {
+        if atHead {
+            tail.removeSubrange(..<CollectionText.end(ofFirst: count, in: tail))
+        } else {
+            head.removeSubrange(CollectionText.start(ofLast: count, in: head)...)
+        }
+    }
+
+    private mutating func add(_ chunks: [Chunk], atHead: Bool) {
+        var lines: [UInt8] = []
+        for chunk in chunks {
+            lines.append(Self.tab)
+            lines += chunk.name
+            lines += "\t\(chunk.elements)\t\(chunk.bytes)\n".utf8
+            chunkTotals.elements += chunk.elements
+            chunkTotals.bytes += chunk.bytes
+        }
+        index.insert(contentsOf: lines, at: atHead ? 0 : index.count)
+    }
+
+    // MARK: Chunking
+
+    /// The records to write for a chunked collection: the root record and the new chunks. The
+    /// chunks must be stored first.
+    package struct ChunkedWrite {
+        package let value: StoredValue
+        package let chunks: [NewChunk]
+    }
+
+    /// A chunk that has not been stored yet, with its key.
+    package struct NewChunk {
+        package let key: Key
+        package let text: [UInt8]
+        package let contentType: ContentType
+    }
+
+    /// Moves elements of a large collection of any type into chunks; for a chunked list, those of
+    /// an oversized head or tail. Returns nil if the value can be stored unchanged.
+    ///
+    /// - Parameters:
+    ///   - version: The version of the root record, from which chunk names are derived.
+    ///   - size: The chunk size, in bytes.
+    package static func splitIntoChunks(
+        _ value: StoredValue, of key: Key, under version: Version, size: Int
+    ) -> ChunkedWrite? {
+        var list: ChunkedList
+        switch value.contentType {
+        case .list:
+            let text = value.bytes
+            guard text.count > size * 5 / 2, text.last == lineFeed else { return nil }
+            list = ChunkedList(unchunked: text)
+        case .chunkedList:
+            guard let existing = ChunkedList(value.bytes) else { return nil }
+            list = existing
+        case .stream, .chunkedStream:
+            return StreamValue.splitIntoChunks(value, of: key, under: version, size: size)
+        default: return ChunkedTable.splitIntoChunks(value, of: key, under: version, size: size)
+        }
+        var new = ChunkBuilder(of: key, version)
+        let inlineSize = size / 4
+        if value.contentType == .list {
+            let text = list.head
+            let end = CollectionText.end(ofAtLeast: inlineSize, in: text)
+            let start = CollectionText.start(ofAtLeast: inlineSize, in: text)
+            guard end < start else { return nil }
+            list.add(new.split(text[end..<start], to: size), atHead: true)
+            (list.head, list.tail) = (Array(text[..<end]), Array(text[start...]))
+        } else {
+            if list.head.count > size + inlineSize {
+                let end = CollectionText.end(ofAtLeast: inlineSize, in: list.head)
+                list.add(new.split(list.head[end...], to: size), atHead: true)
+                list.head.removeSubrange(end...)
+            }
+            if list.tail.count > size + inlineSize {
+                let start = CollectionText.start(ofAtLeast: inlineSize, in: list.tail)
+                list.add(new.split(list.tail[..<start], to: size), atHead: false)
+                list.tail.removeSubrange(..<start)
+            }
+        }
+        guard !new.all.isEmpty, !new.hasFailed else { return nil }
+        return ChunkedWrite(
+            value: StoredValue(list.text, .chunkedList, expiry: value.expiry), chunks: new.all)
+    }
+
+    /// Names and collects the new chunks for one write of a collection.
+    struct ChunkBuilder {
+        private let key: Key
+        private let version: Version
+        private(set) var all: [NewChunk] = []
+        /// Whether a chunk could not be named because the collection's key is too long for a
+        /// suffix.
+        private(set) var hasFailed = false
+
+        init(of key: Key, _ version: Version) { (self.key, self.version) = (key, version) }
+
+        /// Adds a chunk and returns its name, or nil if it cannot be named.
+        mutating func add(_ text: [UInt8], _ type: ContentType) -> [UInt8]? {
+            guard let name = ChunkedList.makeChunkName(all.count, version, key) else {
+                hasFailed = true
+                return nil
+            }
+            all.append(
+                NewChunk(
+                    key: ChunkedList.chunkKey(of: name, in: key), text: text, contentType: type))
+            return name
+        }
+
+        /// Splits the lines of a list into chunks of at most `size` bytes. A longer line gets its
+        /// own chunk.
+        mutating func split(_ text: ArraySlice<UInt8>, to size: Int) -> [Chunk] {
+            var rest = text
+            var chunks: [Chunk] = []
+            while !rest.isEmpty {
+                let chunk = Array(rest.prefix(CollectionText.end(ofAtMost: size, in: rest)))
+                rest = rest.dropFirst(chunk.count)
+                guard let name = add(chunk, .chunk) else { return [] }
+                chunks.append(
+                    Chunk(name: name, elements: CollectionText.count(chunk), bytes: chunk.count))
+            }
+            return chunks
+        }
+    }
+}
+
+extension CollectionText {
+    /// Returns the end of the shortest run of leading lines that has at least `bytes` bytes.
+    fileprivate static func end(ofAtLeast bytes: Int, in text: [UInt8]) -> Int {
+        var end = min(bytes, text.count)
+        while end < text.count, end > 0, text[end - 1] != lineFeed { end += 1 }
+        return end
+    }
+
+    /// Returns the start of the shortest run of trailing lines that has at least `bytes` bytes.
+    static func start(ofAtLeast bytes: Int, in text: [UInt8]) -> Int {
+        var start = max(0, text.count - bytes)
+        while start > 0, text[start - 1] != lineFeed { start -= 1 }
+        return start
+    }
+
+    /// Returns the length of the leading lines that fit into `bytes` bytes, or of the first line if
+    /// it is longer.
+    fileprivate static func end(ofAtMost bytes: Int, in text: ArraySlice<UInt8>) -> Int {
+        guard text.count > bytes else { return text.count }
+        var end = text.startIndex + bytes
+        while end > text.startIndex, text[end - 1] != lineFeed { end -= 1 }
+        if end == text.startIndex {
+            end = (text.firstIndex(of: lineFeed) ?? text.endIndex - 1) + 1
+        }
+        return end - text.startIndex
+    }
+}

@@ -1,0 +1,182 @@
+import GrepvineDistCore
+
+/// A hash, set or sorted set that is too large for one record (decision 0049). Its elements are
+/// distributed over chunks by a hash of their names, and changing an element rewrites its chunk. A
+/// sorted set stores its members a second time, in chunks ordered by score.
+///
+/// The root record has one line with the number of chunks in `byName`, then one line per chunk.
+/// Every line begins with a tab.
+struct ChunkedTable: Hashable, Sendable {
+    /// The content type of the collection when it is not chunked.
+    let type: ContentType
+    var byName: ChunkIndex<NameHashPosition>
+    /// The chunks ordered by score. Empty unless the collection is a sorted set.
+    var byScore = ChunkIndex<ScoredMember>()
+
+    /// Parses a root record. Returns nil if the value is not a valid chunked table.
+    init?(of value: StoredValue) {
+        guard value.contentType.isChunkedTable else { return nil }
+        if case .table(let table)? = value.parsed {
+            self = table
+            return
+        }
+        let text = value.bytes
+        guard var start = text.firstIndex(of: CollectionText.lineFeed), (2..<12).contains(start),
+            let count = Int64(decimal: Array(text[1..<start])), count >= 0
+        else { return nil }
+        start += 1
+        guard let byName = ChunkIndex<NameHashPosition>(text, from: &start, count: Int(count)),
+            let byScore = ChunkIndex<ScoredMember>(text, from: &start), !byName.chunks.isEmpty,
+            byScore.chunks.isEmpty == (value.contentType != .chunkedSortedSet)
+        else { return nil }
+        (type, self.byName, self.byScore) = (value.contentType.unchunked, byName, byScore)
+    }
+
+    /// Creates a table from the text of an unchunked collection. Its chunks are not stored yet.
+    private init(_ type: ContentType, _ text: [UInt8]) {
+        self.type = type
+        byName = ChunkIndex(text)
+        if type == .sortedSet { byScore = ChunkIndex(text) }
+    }
+
+    var text: [UInt8] {
+        var text = Array("\t\(byName.chunks.count)\n".utf8)
+        byName.write(to: &text)
+        byScore.write(to: &text)
+        return text
+    }
+
+    var isEmpty: Bool { byName.chunks.isEmpty }
+
+    var names: [[UInt8]] {
+        byName.names + byScore.names
+    }
+
+    /// Returns all elements as the text of an unchunked collection.
+    func reassembledText(_ loadedChunks: inout LoadedChunks) -> [UInt8] {
+        var all: [UInt8] = []
+        if type == .sortedSet {
+            for index in byScore.chunks.indices { all += byScore.text(index, &loadedChunks) }
+        } else {
+            for index in byName.chunks.indices { all += byName.text(index, &loadedChunks) }
+        }
+        return all
+    }
+
+    // MARK: Chunking
+
+    /// Approximate size of a chunk's line in the root record, in bytes.
+    private static let indexLineSize = 48.0
+
+    /// Returns the best chunk size for a collection of `bytes` bytes. An update writes one chunk
+    /// and the entire chunk index; their sum is smallest when both have the same size.
+    static func targetChunkSize(of bytes: Int) -> Int {
+        Int((Double(bytes) * indexLineSize).squareRoot())
+    }
+
+    /// Returns the root record and new chunks to store for the value, or nil if it can be stored
+    /// unchanged.
+    ///
+    /// - Parameter size: The chunk size for lists, in bytes.
+    static func splitIntoChunks(
+        _ value: StoredValue, of key: Key, under version: Version, size: Int
+    ) -> ChunkedList.ChunkedWrite? {
+        var table: ChunkedTable
+        if let existing = ChunkedTable(of: value) {
+            guard existing.hasNewChunks else { return nil }
+            table = existing
+        } else {
+            guard [.hash, .set, .sortedSet].contains(value.contentType),
+                value.isLarger(than: size * 5 / 2)
+            else { return nil }
+            let text = value.bytes
+            guard text.last == CollectionText.lineFeed else { return nil }
+            table = ChunkedTable(value.contentType, text)
+        }
+        let isNew = value.contentType != table.type.chunked
+        let targetSize = max(size / 8, targetChunkSize(of: table.byName.bytes))
+        table.byName.split(to: targetSize)
+        table.byScore.split(to: targetSize)
+        // Chunking gains nothing if a single element makes up almost the entire collection.
+        guard !isNew || table.byName.chunks.count > 1 else { return nil }
+        var new = ChunkedList.ChunkBuilder(of: key, version)
+        // Grep searches only the score-ordered chunks of a sorted set, so the copy by name has its
+        // own content type.
+        let type = table.type == .sortedSet ? ContentType.chunkByName : .chunk
+        table.byName.name { new.add($0, type) }
+        table.byScore.name { new.add($0, .chunk) }
+        guard !new.hasFailed else { return nil }
+        return ChunkedList.ChunkedWrite(
+            value: StoredValue(table.text, table.type.chunked, expiry: value.expiry),
+            chunks: new.all)
+    }
+
+    private var hasNewChunks: Bool { byName.hasNewChunks || byScore.hasNewChunks }
+
+    // MARK: Members of a sorted set
+
+    /// Replaces the members in `old`, which must exist, with those in `new`. This adds members,
+    /// removes them or changes their scores.
+    mutating func replace(
+        _ old: [ScoredMember], by new: [ScoredMember], _ loadedChunks: inout LoadedChunks
+    ) {
+        let before = Dictionary(old.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
+        let after = Dictionary(new.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
+        let removed = old.filter { after[$0.member] != $0.score }
+        let added = new.filter { before[$0.member] != $0.score }
+        for member in removed + added {
+            _ = byName.text(byName.index(of: NameHashPosition(member.member)), &loadedChunks)
+            _ = byScore.text(byScore.index(of: member), &loadedChunks)
+        }
+        guard loadedChunks.missing.isEmpty else { return }
+        for member in added where loadedChunks.missing.isEmpty {
+            set(member.member, to: CollectionText.encode([member.element]), &loadedChunks)
+            let index = byScore.index(of: member)
+            var text = byScore.text(index, &loadedChunks)
+            let position = CollectionText.firstLine(in: text) {
+                ScoredMember(CollectionText.element($0)) < member
+            }
+            text.insert(contentsOf: CollectionText.encode([member.element]), at: position)
+            byScore.set(index, to: text)
+        }
+        // When a chunk becomes empty, the previous chunk takes over its range, and that chunk may
+        // not be loaded.
+        for member in removed where loadedChunks.missing.isEmpty {
+            if after[member.member] == nil { set(member.member, to: [], &loadedChunks) }
+            let index = byScore.index(of: member)
+            var text = byScore.text(index, &loadedChunks)
+            let start = CollectionText.firstLine(in: text) {
+                ScoredMember(CollectionText.element($0)) < member
+            }
+            text.removeSubrange(start..<CollectionText.end(ofFirst: 1, in: text, from: start))
+            byScore.set(index, to: text)
+        }
+    }
+
+    /// Replaces an element's line in `byName`. An empty line removes the element.
+    private mutating func set(_ name: [UInt8], to line: [UInt8], _ loadedChunks: inout LoadedChunks)
+    {
+        let index = byName.index(of: NameHashPosition(name))
+        var text = byName.text(index, &loadedChunks)
+        let old = CollectionText.line(of: name, in: text) ?? text.count..<text.count
+        text.replaceSubrange(old, with: line)
+        byName.set(index, to: text)
+    }
+
+    /// Returns the lines of the members with the given ranks, in score order.
+    func lines(at ranks: Range<Int>, _ loadedChunks: inout LoadedChunks) -> [UInt8] {
+        var text: [UInt8] = []
+        var (start, skipped) = (0, 0)
+        for (index, chunk) in byScore.chunks.enumerated() {
+            defer { start += chunk.elements }
+            if start + chunk.elements <= ranks.lowerBound {
+                skipped += chunk.elements
+            } else if start < ranks.upperBound {
+                text += byScore.text(index, &loadedChunks)
+            }
+        }
+        guard loadedChunks.missing.isEmpty, !ranks.isEmpty else { return [] }
+        let part = ranks.lowerBound - skipped..<ranks.upperBound - skipped
+        return Array(text[CollectionText.lines(at: part, in: text)])
+    }
+}

@@ -1,0 +1,208 @@
+import GrepvineDistCore
+
+/// Commands on chunked hashes, sets and sorted sets (decision 0049). Most commands access only a
+/// few elements. Such a command runs on a temporary unchunked collection that holds those elements,
+/// and the result is written back to the chunks.
+extension AtomicCommand {
+    private static let hashCommandNames = names(
+        of: hashCommands + hashFieldCommands + hashExpireCommands)
+    private static let setCommandNames = names(of: setCommands)
+    private static let sortedSetCommandNames = names(of: sortedSetCommands)
+
+    /// Returns the names of the commands plus DUMP, which also reads the elements.
+    private static func names(of commands: [CommandDefinition]) -> Set<String> {
+        Set(commands.map(\.name) + ["dump"])
+    }
+
+    /// Applies the command to a chunked hash, set or sorted set. If it needs chunks that are not
+    /// loaded, they are listed in `StoredValue.missingChunks` and the reply must be ignored.
+    func apply(toTable value: inout StoredValue?, _ context: Context) -> CommandReply? {
+        guard let stored = value else { return nil }
+        let known =
+            switch stored.contentType {
+            case .chunkedHash: Self.hashCommandNames
+            case .chunkedSet: Self.setCommandNames
+            default: Self.sortedSetCommandNames
+            }
+        guard known.contains(name) else { return nil }
+        guard let table = ChunkedTable(of: stored) else {
+            return .error("ERR the value is corrupt: its chunk index is invalid")
+        }
+        var (changed, loadedChunks) = (table, LoadedChunks(stored.loadedChunks))
+        guard let reply = apply(to: &changed, &loadedChunks, context) else {
+            return apply(toEntire: table, in: &value, context)
+        }
+        var result = value
+        if changed != table { result = stored.updated(changed, &loadedChunks) }
+        guard loadedChunks.missing.isEmpty else {
+            value?.missingChunks = loadedChunks.missing
+            return .null
+        }
+        result?.loadedChunks = stored.loadedChunks
+        value = result
+        return reply
+    }
+
+    /// Applies the command to the chunks that it accesses. Returns nil if it needs all elements.
+    private func apply(
+        to table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
+    ) -> CommandReply? {
+        switch name {
+        case "hlen" where arguments.count == 1, "scard" where arguments.count == 1,
+            "zcard" where arguments.count == 1:
+            return .count(table.byName.elements)
+        case "hscan", "sscan", "zscan": return scan(table, &loadedChunks, context)
+        case "spop", "srandmember", "hrandfield", "zrandmember":
+            return pick(from: &table, &loadedChunks, context)
+        default: break
+        }
+        if table.type == .sortedSet { return apply(toSortedSet: &table, &loadedChunks, context) }
+        guard let names = accessedElements else { return nil }
+        return apply(toElements: names, of: &table, &loadedChunks, context)
+    }
+
+    /// The fields or members that the command accesses, or nil if it accesses the entire
+    /// collection.
+    private var accessedElements: [[UInt8]]? {
+        switch name {
+        case "hget", "hexists", "hstrlen", "hsetnx", "hincrby", "hincrbyfloat":
+            return Array(arguments.dropFirst().prefix(1))
+        case "hmget", "hdel", "sadd", "srem", "sismember", "smismember":
+            return Array(arguments.dropFirst())
+        case "hset", "hmset":
+            return stride(from: 1, to: arguments.count, by: 2).map { arguments[$0] }
+        case "hgetall", "hkeys", "hvals", "smembers", "dump": return nil
+        default:
+            // The remaining hash commands take `FIELDS NUMFIELDS FIELD…`.
+            let position = arguments.firstIndex {
+                String(decoding: $0.prefix(16), as: UTF8.self).uppercased() == "FIELDS"
+            }
+            guard let position else { return [] }
+            let step = name == "hsetex" ? 2 : 1
+            return stride(from: position + 2, to: arguments.count, by: step).map { arguments[$0] }
+        }
+    }
+
+    /// Runs the command on only the chunks that can contain the given elements.
+    private func apply(
+        toElements names: [[UInt8]], of table: inout ChunkedTable,
+        _ loadedChunks: inout LoadedChunks,
+        _ context: Context
+    ) -> CommandReply {
+        let positions = Set(names.map { table.byName.index(of: NameHashPosition($0)) }).sorted()
+        let old = positions.map { table.byName.text($0, &loadedChunks) }
+        guard loadedChunks.missing.isEmpty else { return .null }
+        let text = Array(old.joined())
+        var subset = text.isEmpty ? nil : StoredValue(text, table.type)
+        let reply = apply(to: &subset, context)
+        let new = subset?.bytes ?? []
+        guard new != text else { return reply }
+        if let position = positions.first, positions.count == 1 {
+            table.byName.set(position, to: new)
+            return reply
+        }
+        let elements = Dictionary(grouping: CollectionText.decode(new)) {
+            table.byName.index(of: NameHashPosition($0))
+        }
+        // Update in reverse order, because removing an empty chunk shifts the later indexes.
+        for (position, old) in zip(positions, old).reversed() {
+            let new = CollectionText.encode(elements[position] ?? [])
+            if new != old { table.byName.set(position, to: new) }
+        }
+        return reply
+    }
+
+    /// Implements HSCAN, SSCAN and ZSCAN, returning a few chunks per call. The cursor is the name
+    /// hash at which to resume, so every element that exists throughout the scan is returned.
+    private func scan(
+        _ table: ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
+    ) -> CommandReply {
+        let start = NameHashPosition(cursor: arguments.count > 1 ? arguments[1] : [])
+        let chunks = table.byName.chunks
+        var (lines, count, index) = ([UInt8](), 0, start.map(table.byName.index(of:)) ?? 0)
+        while index < chunks.count, count < 1 || count < scanCount {
+            var text = table.byName.text(index, &loadedChunks)
+            if let start, table.byName.lowerBound(index) < start {
+                let rest = CollectionText.decode(text).filter { NameHashPosition($0) >= start }
+                text = CollectionText.encode(rest)
+            }
+            lines += text
+            count += chunks[index].elements
+            index += 1
+        }
+        var subset = lines.isEmpty ? nil : StoredValue(lines, table.type)
+        let reply = applyToAllElements(of: &subset, context)
+        guard case .array(let parts) = reply, parts.count == 2, index < chunks.count else {
+            return reply
+        }
+        return .array([.bytes(table.byName.lowerBound(index).encoded), parts[1]])
+    }
+
+    /// The value of the COUNT option, 10 by default.
+    private var scanCount: Int {
+        let position = arguments.firstIndex {
+            String(decoding: $0.prefix(16), as: UTF8.self).uppercased() == "COUNT"
+        }
+        guard let position, position + 1 < arguments.count,
+            let count = Int64(decimal: arguments[position + 1])
+        else { return 10 }
+        return Int(clamping: count)
+    }
+
+    /// The largest count for which random elements are picked chunk by chunk. A larger count loads
+    /// the entire collection.
+    private static let maxRandomCount = 10_000
+
+    /// Implements SPOP and the random-element commands by running them on a random sample of the
+    /// requested size.
+    private func pick(
+        from table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
+    ) -> CommandReply? {
+        let count = arguments.count > 1 ? Int64(decimal: arguments[1]) ?? 0 : 1
+        guard count.magnitude <= Self.maxRandomCount else { return nil }
+        let positions = Self.randomIndexes(Int(count.magnitude), of: table.byName.elements, context)
+            .sorted()
+        var picked: [UInt8] = []
+        var remainders: [(index: Int, text: [UInt8])] = []
+        var (start, next) = (0, positions[...])
+        for (index, chunk) in table.byName.chunks.enumerated() {
+            defer { start += chunk.elements }
+            let inChunk = next.prefix { $0 < start + chunk.elements }
+            guard !inChunk.isEmpty else { continue }
+            next = next.dropFirst(inChunk.count)
+            var text = table.byName.text(index, &loadedChunks)
+            guard loadedChunks.missing.isEmpty else { continue }
+            for position in inChunk.reversed() {
+                let line = CollectionText.lines(
+                    at: position - start..<position - start + 1, in: text)
+                picked += text[line]
+                text.removeSubrange(line)
+            }
+            remainders.append((index, text))
+        }
+        guard loadedChunks.missing.isEmpty else { return .null }
+        var subset = picked.isEmpty ? nil : StoredValue(picked, table.type)
+        let reply = applyToAllElements(of: &subset, context)
+        if name == "spop", subset == nil {
+            for (index, text) in remainders.reversed() { table.byName.set(index, to: text) }
+        }
+        return reply
+    }
+
+    /// Loads all chunks and runs the command on the reassembled collection. This is the fallback
+    /// for all other commands.
+    private func apply(
+        toEntire table: ChunkedTable, in value: inout StoredValue?, _ context: Context
+    ) -> CommandReply {
+        guard table.byName.bytes <= ChunkedList.maxLoadSize else {
+            return Self.loadLimitError(table.byName.bytes)
+        }
+        guard let before = value?.reassembled() else { return .null }
+        var all: StoredValue? = before
+        var context = context
+        context.maxValueSize = max(context.maxValueSize, ChunkedList.maxLoadSize)
+        let reply = apply(to: &all, context)
+        if all != before { value = all }
+        return reply
+    }
+}

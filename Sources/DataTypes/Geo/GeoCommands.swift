@@ -1,0 +1,237 @@
+import GrepvineDistCore
+
+/// The geospatial commands. A geospatial index is a sorted set whose scores encode the positions of
+/// its members.
+extension AtomicCommand {
+    static let geoCommands: [CommandDefinition] = [
+        .writes(
+            "geoadd", -5, "geo",
+            "Adds members with their longitude and latitude to a geospatial index."
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            var command = [Array("zadd".utf8)]
+            var index = 1
+            while ["NX", "XX", "CH"].contains(try arguments.option(index)) {
+                command.append(try arguments[index])
+                index += 1
+            }
+            guard index < arguments.count, (arguments.count - index) % 3 == 0 else { throw .syntax }
+            for index in stride(from: index, to: arguments.count, by: 3) {
+                let point = try point(try arguments[index], try arguments[index + 1])
+                command += [Array(String(point.score).utf8), try arguments[index + 2]]
+            }
+            let reply = AtomicCommand(command).apply(to: &value, context)
+            if case .error(let text) = reply { throw CommandFailure(text: text) }
+            return reply
+        },
+        .reads(
+            "geodist", -4, "geo", "Returns the distance between two members of a geospatial index."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            let unit = arguments.count > 3 ? try unit(arguments[3]) : 1
+            guard arguments.count < 5 else { throw .syntax }
+            let members = try members(value)
+            let (first, second) = (try arguments[1], try arguments[2])
+            guard let from = members.first(where: { $0.member == first }),
+                let to = members.first(where: { $0.member == second })
+            else { return .null }
+            let distance = GeoPoint(score: from.score).distance(to: GeoPoint(score: to.score))
+            return .distance(distance / unit)
+        },
+        .reads("geohash", -2, "geo", "Returns the positions of members as geohash strings.") {
+            (value, arguments, _) throws(CommandFailure) in
+            try replyPerMember(value, arguments) { .bytes($0.geohash) }
+        },
+        .reads(
+            "geopos", -2, "geo",
+            "Returns the longitude and latitude of members of a geospatial index."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            try replyPerMember(value, arguments) { .point($0) }
+        },
+    ]
+
+    private static func replyPerMember(
+        _ value: StoredValue?, _ arguments: CommandArguments, _ reply: (GeoPoint) -> CommandReply
+    ) throws(CommandFailure) -> CommandReply {
+        let scores = Dictionary(
+            uniqueKeysWithValues: try members(value).map { ($0.member, $0.score) })
+        return .array(
+            arguments.rest(1).map { name in
+                scores[name].map { reply(GeoPoint(score: $0)) } ?? .null
+            })
+    }
+
+    fileprivate static func point(
+        _ longitude: [UInt8], _ latitude: [UInt8]
+    ) throws(CommandFailure) -> GeoPoint {
+        guard let longitude = Double(decimal: longitude), let latitude = Double(decimal: latitude)
+        else { throw .notFloat }
+        guard let point = GeoPoint(longitude: longitude, latitude: latitude) else {
+            throw CommandFailure(
+                text:
+                    "ERR invalid longitude,latitude pair"
+                    + " \(longitude.decimalText),\(latitude.decimalText)"
+            )
+        }
+        return point
+    }
+
+    /// Parses a distance unit and returns its length in metres.
+    fileprivate static func unit(_ argument: [UInt8]) throws(CommandFailure) -> Double {
+        switch String(decoding: argument.prefix(3), as: UTF8.self).lowercased() {
+        case "m": return 1
+        case "km": return 1000
+        case "ft": return 0.3048
+        case "mi": return 1609.34
+        default:
+            throw CommandFailure(text: "ERR unsupported unit provided. please use M, KM, FT, MI")
+        }
+    }
+}
+
+extension TransactionContext {
+    static let geoCommands: [MultiKeyCommand] = [
+        MultiKeyCommand(
+            "geosearch", -7, (1, 1, 1), "geo",
+            "Returns the members of a geospatial index that lie within a circle or a box.",
+            write: false
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            try search(&transaction, arguments[1], try GeoSearch(arguments, from: 2))
+        },
+        MultiKeyCommand(
+            "geosearchstore", -8, (1, 2, 1), "geo",
+            "Stores the members of a geospatial index that lie within a circle or a box."
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            var query = try GeoSearch(arguments, from: 3)
+            guard query.replyOptions.isEmpty else { throw .syntax }
+            query.target = try arguments[1]
+            return try search(&transaction, arguments[2], query)
+        },
+        radius("georadius", write: true), radius("georadius_ro", write: false),
+        radius("georadiusbymember", write: true), radius("georadiusbymember_ro", write: false),
+    ]
+
+    private static func radius(_ name: String, write: Bool) -> MultiKeyCommand {
+        let isByMember = name.contains("bymember")
+        return MultiKeyCommand(
+            name, isByMember ? -5 : -6, (1, 1, 1), "geo",
+            "Finds the members of a geospatial index within a radius. Superseded by"
+                + " GEOSEARCH.",
+            movable: write ? .afterStore : .none, write: write
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            var search = GeoSearch()
+            if isByMember {
+                search.member = try arguments[2]
+            } else {
+                search.centre = try AtomicCommand.point(arguments[2], arguments[3])
+            }
+            let position = isByMember ? 3 : 4
+            search.unit = try AtomicCommand.unit(arguments[position + 1])
+            search.shape = .circle(radius: try GeoSearch.length(arguments[position]) * search.unit)
+            try search.parse(arguments, from: position + 2, mayStore: write)
+            return try Self.search(&transaction, arguments[1], search)
+        }
+    }
+
+    private static func search(
+        _ transaction: inout TransactionContext, _ key: [UInt8], _ search: GeoSearch
+    ) throws(CommandFailure) -> CommandReply {
+        let value = try transaction.value(of: key)
+        if let target = search.target { _ = try transaction.value(of: target) }
+        let found = value == nil ? [] : try search.results(in: try AtomicCommand.members(value))
+        guard let target = search.target else { return search.reply(found) }
+        var stored: StoredValue?
+        AtomicCommand.store(
+            found.map { result in
+                let score = search.storesDistances ? result.distance / search.unit : result.score
+                return ScoredMember(member: result.member, score: score)
+            }, in: &stored)
+        try transaction.set(target, to: stored)
+        return .count(found.count)
+    }
+}
+
+extension GeoSearch {
+    /// Parses the GEOSEARCH arguments that follow the key.
+    init(_ arguments: CommandArguments, from start: Int) throws(CommandFailure) {
+        self.init()
+        try parse(arguments, from: start, mayStore: false)
+        guard (member == nil) != (centre == nil) else {
+            throw CommandFailure(
+                text: "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for"
+                    + " '\(arguments.name)' command")
+        }
+        guard shape != nil else {
+            throw CommandFailure(
+                text: "ERR exactly one of BYRADIUS and BYBOX can be specified for"
+                    + " '\(arguments.name)' command")
+        }
+    }
+
+    mutating func parse(
+        _ arguments: CommandArguments, from start: Int, mayStore: Bool
+    ) throws(CommandFailure) {
+        let isGeoSearch = arguments.name.hasPrefix("geosearch")
+        var index = start
+        while index < arguments.count {
+            let option = String(decoding: try arguments[index], as: UTF8.self).uppercased()
+            switch option {
+            case "WITHCOORD", "WITHDIST", "WITHHASH":
+                replyOptions.insert(String(option.dropFirst(4)))
+            case "ASC", "DESC": isAscending = option == "ASC"
+            case "COUNT":
+                index += 1
+                guard index < arguments.count else { throw .syntax }
+                let number = try arguments.count(index)
+                guard number > 0 else { throw CommandFailure(text: "ERR COUNT must be > 0") }
+                count = number
+            case "ANY":
+                guard count != nil else {
+                    throw CommandFailure(
+                        text: "ERR the ANY argument requires COUNT argument")
+                }
+                isAny = true
+            case "STORE" where mayStore, "STOREDIST" where mayStore:
+                index += 1
+                guard index < arguments.count else { throw .syntax }
+                (target, storesDistances) = (try arguments[index], option == "STOREDIST")
+            case "STOREDIST" where arguments.name == "geosearchstore": storesDistances = true
+            case "FROMMEMBER" where isGeoSearch:
+                index += 1
+                member = try arguments[index]
+            case "FROMLONLAT" where isGeoSearch:
+                centre = try AtomicCommand.point(try arguments[index + 1], try arguments[index + 2])
+                index += 2
+            case "BYRADIUS" where isGeoSearch && shape == nil:
+                unit = try AtomicCommand.unit(try arguments[index + 2])
+                shape = .circle(radius: try Self.length(try arguments[index + 1]) * unit)
+                index += 2
+            case "BYBOX" where isGeoSearch && shape == nil:
+                unit = try AtomicCommand.unit(try arguments[index + 3])
+                shape = .box(
+                    width: try Self.length(try arguments[index + 1]) * unit,
+                    height: try Self.length(try arguments[index + 2]) * unit)
+                index += 3
+            default: throw .syntax
+            }
+            index += 1
+        }
+        if target != nil, !replyOptions.isEmpty {
+            throw CommandFailure(
+                text: "ERR STORE option in \(arguments.name.uppercased()) is not compatible with"
+                    + " WITHDIST, WITHHASH and WITHCOORD options")
+        }
+    }
+
+    static func length(_ argument: [UInt8]) throws(CommandFailure) -> Double {
+        guard let length = Double(decimal: argument) else {
+            throw CommandFailure(text: "ERR need numeric radius")
+        }
+        guard length >= 0 else { throw CommandFailure(text: "ERR radius cannot be negative") }
+        return length
+    }
+}

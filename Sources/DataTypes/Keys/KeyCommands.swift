@@ -1,0 +1,102 @@
+import GrepvineDistCore
+
+/// The multi-key commands that set, rename, copy or move keys of any type.
+extension TransactionContext {
+    static let keyCommands: [MultiKeyCommand] = [
+        MultiKeyCommand(
+            "msetnx", -3, (1, -1, 2), "string",
+            "Sets several keys atomically, only if none of them exists."
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            try arguments.requirePairs()
+            var isFree = true
+            for index in stride(from: 1, to: arguments.count, by: 2) {
+                if try transaction.value(of: try arguments[index]) != nil { isFree = false }
+            }
+            if isFree { try setAll(&transaction, arguments) }
+            return .flag(isFree)
+        },
+        MultiKeyCommand(
+            "rename", 3, (1, 2, 1), "generic", "Renames a key, overwriting the destination."
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            try move(&transaction, arguments)
+            return .ok
+        },
+        MultiKeyCommand(
+            "renamenx", 3, (1, 2, 1), "generic",
+            "Renames a key only if the destination does not exist."
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            guard try transaction.value(of: try arguments[1]) != nil else { throw noSuchKey }
+            guard try transaction.value(of: try arguments[2]) == nil else { return .flag(false) }
+            try move(&transaction, arguments)
+            return .flag(true)
+        },
+        MultiKeyCommand(
+            "copy", -3, (1, 2, 1), "generic", "Copies the value of a key to another key."
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            var target = try arguments[2]
+            var isReplacing = false
+            var position = 3
+            while position < arguments.count {
+                switch try arguments.option(position) {
+                case "REPLACE": isReplacing = true
+                case "DB":
+                    position += 1
+                    target = try key(target, movedTo: try arguments[position])
+                default: throw .syntax
+                }
+                position += 1
+            }
+            return .flag(try copy(&transaction, from: try arguments[1], to: target, isReplacing))
+        },
+        MultiKeyCommand("move", 3, (1, 1, 1), "generic", "Moves a key to another database.") {
+            (transaction, arguments) throws(CommandFailure) in
+            let source = try arguments[1]
+            let target = try key(source, movedTo: try arguments[2])
+            guard try copy(&transaction, from: source, to: target, false) else {
+                return .flag(false)
+            }
+            try transaction.set(source, to: nil)
+            return .flag(true)
+        },
+    ]
+
+    private static func key(
+        _ key: [UInt8], movedTo database: [UInt8]
+    ) throws(CommandFailure) -> [UInt8] {
+        guard let moved = Database.key(key, movedTo: Int64(decimal: database)) else {
+            throw CommandFailure(text: "ERR DB index is out of range")
+        }
+        return moved
+    }
+
+    /// Copies a value. Returns false if the source does not exist, or if the destination exists and
+    /// `isReplacing` is false.
+    private static func copy(
+        _ transaction: inout TransactionContext, from source: [UInt8], to target: [UInt8],
+        _ isReplacing: Bool
+    ) throws(CommandFailure) -> Bool {
+        guard source != target else {
+            throw CommandFailure(text: "ERR source and destination objects are the same")
+        }
+        let value = try transaction.value(of: source)
+        let isFree = try transaction.value(of: target) == nil
+        guard value != nil, isFree || isReplacing else { return false }
+        try transaction.set(target, to: value)
+        return true
+    }
+
+    private static let noSuchKey = CommandFailure(text: "ERR no such key")
+
+    private static func move(_ transaction: inout TransactionContext, _ arguments: CommandArguments)
+        throws(CommandFailure)
+    {
+        let value = try transaction.value(of: try arguments[1])
+        guard value != nil else { throw noSuchKey }
+        try transaction.set(try arguments[1], to: nil)
+        try transaction.set(try arguments[2], to: value)
+    }
+}

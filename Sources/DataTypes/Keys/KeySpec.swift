@@ -1,0 +1,94 @@
+/// Describes which arguments of a command are keys, like a Redis key specification.
+package struct KeySpec: Hashable, Sendable {
+    /// Position of the first key; 0 when no key has a fixed position.
+    package let first: Int
+    /// Position of the last key; −1 is the last argument.
+    package let last: Int
+    package let step: Int
+    package let movable: MovableKeys
+
+    package init(
+        _ positions: (first: Int, last: Int, step: Int) = (0, 0, 0), movable: MovableKeys = .none
+    ) {
+        (first, last, step) = positions
+        self.movable = movable
+    }
+
+    /// Returns the fixed key positions in a command with `count` arguments.
+    package func fixed(in count: Int) -> StrideThrough<Int> {
+        guard first > 0 else { return stride(from: 1, through: 0, by: 1) }
+        return stride(
+            from: first, through: last < 0 ? count + last : min(last, count - 1), by: step)
+    }
+
+    /// Returns the positions of all keys, both fixed and movable.
+    package func all(in count: Int, _ argument: (Int) -> [UInt8]) -> [Int] {
+        Array(fixed(in: count)) + movable.positions(in: count, argument)
+    }
+
+    /// Returns the positions of all keys and of patterns that name keys, as in `SORT a BY weight:*
+    /// GET name:*`.
+    package func allWithPatterns(in arguments: [[UInt8]]) -> [Int] {
+        let positions = all(in: arguments.count) { arguments[$0] }
+        guard String(decoding: arguments[0], as: UTF8.self).lowercased().hasPrefix("sort") else {
+            return positions
+        }
+        return positions
+            + arguments.indices.dropFirst(3).filter { position in
+                let option = String(decoding: arguments[position - 1], as: UTF8.self).uppercased()
+                return ["BY", "GET"].contains(option)
+                    && arguments[position].contains(UInt8(ascii: "*"))
+            }
+    }
+}
+
+/// Describes keys whose positions depend on other arguments (`movablekeys` in Redis).
+package enum MovableKeys: Hashable, Sendable {
+    case none
+    /// The keys follow a `numkeys` argument at this position: `ZUNION 2 a b`.
+    case afterNumKeys(Int)
+    /// The keys follow STREAMS and precede the same number of entry IDs: `XREAD STREAMS a b 0 0`.
+    /// The search for STREAMS starts at `from`, because a consumer group may have that name.
+    case afterStreams(from: Int)
+    /// The key follows STORE: `SORT a STORE b`.
+    case afterStore
+
+    /// Returns the positions of the movable keys.
+    ///
+    /// - Parameters:
+    ///   - count: The number of arguments, including the command name.
+    ///   - argument: Returns the argument at a position.
+    package func positions(in count: Int, _ argument: (Int) -> [UInt8]) -> Range<Int> {
+        switch self {
+        case .none: return 0..<0
+        case .afterNumKeys(let position):
+            guard position < count, let keys = Int64(decimal: argument(position)), keys > 0 else {
+                return 0..<0
+            }
+            return position + 1..<position + 1 + min(Int(clamping: keys), count - position - 1)
+        case .afterStreams(let start):
+            guard
+                let first = Self.position(after: "STREAMS", in: start..<max(start, count), argument)
+            else { return 0..<0 }
+            return first..<first + (count - first) / 2
+        case .afterStore:
+            guard let position = Self.position(after: "STORE", in: 2..<max(2, count), argument),
+                position < count
+            else {
+                return 0..<0
+            }
+            return position..<position + 1
+        }
+    }
+
+    private static func position(
+        after option: String, in positions: Range<Int>, _ argument: (Int) -> [UInt8]
+    ) -> Int? {
+        positions.first { isOption(argument($0), option) }.map { $0 + 1 }
+    }
+
+    private static func isOption(_ argument: [UInt8], _ option: String) -> Bool {
+        argument.count == option.utf8.count
+            && String(decoding: argument, as: UTF8.self).uppercased() == option
+    }
+}

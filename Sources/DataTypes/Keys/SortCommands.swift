@@ -1,0 +1,166 @@
+import GrepvineDistCore
+
+/// The SORT and SORT_RO commands.
+extension TransactionContext {
+    static let sortingCommands: [MultiKeyCommand] = [
+        MultiKeyCommand(
+            "sort", -2, (1, 1, 1), "generic",
+            "Sorts the elements of a list, set or sorted set, and returns or stores them.",
+            movable: .afterStore,
+            sort),
+        MultiKeyCommand(
+            "sort_ro", -2, (1, 1, 1), "generic",
+            "Returns the sorted elements of a list, set or sorted set.", write: false
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            guard !(try SortOptions(arguments).isStored) else { throw .syntax }
+            return try sort(&transaction, arguments)
+        },
+    ]
+
+    /// The options of SORT: `[BY PATTERN] [LIMIT OFFSET COUNT] [GET PATTERN]… [ASC | DESC] [ALPHA]
+    /// [STORE KEY]`.
+    private struct SortOptions {
+        var by: [UInt8]?
+        var limit: (offset: Int, count: Int)?
+        var gets: [[UInt8]] = []
+        var isReversed = false
+        var isAlphabetic = false
+        var target: [UInt8]?
+
+        var isStored: Bool { target != nil }
+
+        init(_ arguments: CommandArguments) throws(CommandFailure) {
+            var index = 2
+            while index < arguments.count {
+                switch try arguments.option(index) {
+                case "ASC": isReversed = false
+                case "DESC": isReversed = true
+                case "ALPHA": isAlphabetic = true
+                case "BY":
+                    index += 1
+                    by = try arguments[index]
+                case "GET":
+                    index += 1
+                    gets.append(try arguments[index])
+                case "STORE":
+                    index += 1
+                    target = try arguments[index]
+                case "LIMIT":
+                    limit = (try arguments.count(index + 1), try arguments.count(index + 2))
+                    index += 2
+                default: throw .syntax
+                }
+                index += 1
+            }
+        }
+    }
+
+    private static let sort: MultiKeyCommand.Handler = {
+        (transaction, arguments) throws(CommandFailure) in
+        let options = try SortOptions(arguments)
+        let value = try transaction.value(of: try arguments[1])
+        var elements: [[UInt8]]
+        switch value?.contentType {
+        case nil: elements = []
+        case .list?, .set?, .sortedSet?:
+            elements = CollectionText.decode(value?.bytes ?? []).map(\.name)
+        default: throw .wrongType
+        }
+        // Request all keys that the patterns refer to in one batch.
+        let patterns = [options.by].compactMap(\.self) + options.gets
+        try transaction.prepare(
+            patterns.filter { $0.contains(star) }.flatMap { pattern in
+                elements.map { Key(substitute(of: pattern, for: $0).key) }
+            }.filter { (1...Key.maxLength).contains($0.bytes.count) })
+        if options.by?.contains(star) ?? true {
+            elements = try order(elements, options, &transaction)
+        } else if options.isReversed {
+            elements.reverse()
+        }
+        if let limit = options.limit {
+            let rest = elements.dropFirst(max(0, limit.offset))
+            elements = Array(limit.count < 0 ? rest : rest.prefix(limit.count))
+        }
+        var replies: [CommandReply] = []
+        for element in elements {
+            if options.gets.isEmpty { replies.append(.bytes(element)) }
+            for pattern in options.gets {
+                let found = try look(up: pattern, for: element, &transaction)
+                replies.append(found.map { .bytes($0) } ?? .null)
+            }
+        }
+        guard let target = options.target else { return .array(replies) }
+        var list: StoredValue?
+        let stored = replies.map { reply in
+            if case .bytes(let bytes) = reply {
+                CollectionElement(bytes)
+            } else {
+                CollectionElement([])
+            }
+        }
+        AtomicCommand.store(stored, .list, in: &list)
+        try transaction.set(target, to: list)
+        return .count(stored.count)
+    }
+
+    private static let star = UInt8(ascii: "*")
+
+    private static func order(
+        _ elements: [[UInt8]], _ options: SortOptions, _ transaction: inout TransactionContext
+    ) throws(CommandFailure) -> [[UInt8]] {
+        var weighted: [(element: [UInt8], text: [UInt8], number: Double)] = []
+        for element in elements {
+            var text: [UInt8]? = element
+            if let by = options.by { text = try look(up: by, for: element, &transaction) }
+            guard !options.isAlphabetic else {
+                weighted.append((element, text ?? [], 0))
+                continue
+            }
+            guard let number = text.map({ AtomicCommand.parseDouble($0) }) ?? 0 else {
+                throw CommandFailure(
+                    text: "ERR One or more scores can't be converted into double")
+            }
+            weighted.append((element, [], number))
+        }
+        weighted.sort { left, right in
+            if left.number != right.number { return left.number < right.number }
+            if left.text != right.text { return left.text.lexicographicallyPrecedes(right.text) }
+            return left.element.lexicographicallyPrecedes(right.element)
+        }
+        let ordered = weighted.map(\.element)
+        return options.isReversed ? ordered.reversed() : ordered
+    }
+
+    /// Substitutes an element into a BY or GET pattern. For element `7`, `user:*->name` is the
+    /// field `name` of the key `user:7`.
+    private static func substitute(
+        of pattern: [UInt8], for element: [UInt8]
+    ) -> (key: [UInt8], field: [UInt8]?) {
+        guard let position = pattern.firstIndex(of: star) else { return (pattern, nil) }
+        let rest = pattern[(position + 1)...]
+        let arrow = Array("->".utf8)
+        let split = rest.indices.dropLast().first {
+            rest[$0] == arrow[0] && rest[$0 + 1] == arrow[1] && $0 + 2 < rest.endIndex
+        }
+        return (
+            pattern[..<position] + element + rest[..<(split ?? rest.endIndex)],
+            split.map { Array(rest[($0 + 2)...]) }
+        )
+    }
+
+    private static func look(
+        up pattern: [UInt8], for element: [UInt8], _ transaction: inout TransactionContext
+    ) throws(CommandFailure) -> [UInt8]? {
+        if pattern == [UInt8(ascii: "#")] { return element }
+        guard pattern.contains(star) else { return nil }
+        let (key, field) = substitute(of: pattern, for: element)
+        guard (1...Key.maxLength).contains(key.count) else { return nil }
+        let value = try transaction.value(of: key)
+        guard let field else {
+            return value?.contentType.isCollection == true ? nil : value?.bytes
+        }
+        guard value?.contentType == .hash else { return nil }
+        return CollectionText.decode(value?.bytes ?? []).first { $0.name == field }?.value
+    }
+}

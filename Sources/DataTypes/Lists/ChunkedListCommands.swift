@@ -1,0 +1,185 @@
+import GrepvineDistCore
+
+/// Commands on chunked lists (decision 0048). Queue commands need only the ends of the list and
+/// occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and sorted
+/// sets.
+extension AtomicCommand {
+    /// The names of the list commands plus DUMP, which also reads the elements.
+    private static let listCommandNames = Set(listCommands.map(\.name) + ["dump"])
+
+    /// Applies the command to a chunked collection. Returns nil if the command needs no special
+    /// handling for chunks.
+    ///
+    /// If it needs chunks that are not loaded, they are listed in `StoredValue.missingChunks`,
+    /// nothing else changes, and the reply must be ignored.
+    func apply(toChunksOf value: inout StoredValue?, _ context: Context) -> CommandReply? {
+        guard let stored = value, stored.contentType.isChunked else { return nil }
+        if stored.contentType.isChunkedTable { return apply(toTable: &value, context) }
+        // Stream commands handle chunks themselves.
+        if stored.contentType == .chunkedStream { return nil }
+        guard Self.listCommandNames.contains(name) else { return nil }
+        guard var list = ChunkedList(stored.bytes) else {
+            return .error("ERR the list is corrupt: its chunk index is invalid")
+        }
+        switch (name, arguments.count) {
+        case ("llen", 1): return .count(list.count)
+        case ("lpush", 2...), ("lpushx", 2...), ("rpush", 2...), ("rpushx", 2...):
+            let isAtHead = arguments[0][0] == UInt8(ascii: "l")
+            let new = arguments.dropFirst().map { CollectionElement($0) }
+            let lines = CollectionText.encode(isAtHead ? new.reversed() : new)
+            guard list.head.count + list.tail.count + lines.count <= context.maxValueSize else {
+                return .error(
+                    "ERR the elements exceed the size limit (max-value-size); nothing was written")
+            }
+            if isAtHead {
+                list.head.insert(contentsOf: lines, at: 0)
+            } else {
+                list.tail += lines
+            }
+            value?.bytes = list.text
+            return .count(list.count)
+        case ("lpop", 1), ("rpop", 1): return pop(1, from: &list, in: &value, context)
+        case ("lpop", 2), ("rpop", 2):
+            guard let count = Int64(decimal: arguments[1]), count > 0 else { break }
+            return pop(Int(clamping: count), from: &list, in: &value, context)
+        case ("lrange", 3):
+            guard let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
+            else {
+                break
+            }
+            return range(Self.clampedRange(first, last, of: list.count), of: list, &value, context)
+        case ("lindex", 2):
+            guard let index = Int64(decimal: arguments[1]) else { break }
+            let elements = range(
+                Self.clampedRange(index, index, of: list.count), of: list, &value, context)
+            return elements.elements.first ?? .null
+        case ("ltrim", 3):
+            guard let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
+            else {
+                break
+            }
+            return trim(&list, to: Self.clampedRange(first, last, of: list.count), &value)
+        default: break
+        }
+        return apply(toEntire: list, in: &value, context)
+    }
+
+    private func pop(
+        _ count: Int, from list: inout ChunkedList, in value: inout StoredValue?, _ context: Context
+    ) -> CommandReply {
+        let atHead = name == "lpop"
+        while CollectionText.count(atHead ? list.head : list.tail) < count,
+            let chunk = list.chunk(atHead: atHead)
+        {
+            guard let text = value?.loadedChunks[chunk.name] else {
+                value?.missingChunks = [chunk.name]
+                return .null
+            }
+            list.inlineChunk(atHead: atHead, text)
+        }
+        guard list.hasChunks else {
+            let text = list.head + list.tail
+            value = text.isEmpty ? nil : StoredValue(text, .list, expiry: value?.expiry)
+            return apply(to: &value, context)
+        }
+        var end: StoredValue? = StoredValue(atHead ? list.head : list.tail, .list)
+        let reply = apply(to: &end, context)
+        if atHead { list.head = end?.bytes ?? [] } else { list.tail = end?.bytes ?? [] }
+        value?.bytes = list.text
+        return reply
+    }
+
+    /// Drops the elements outside the range. A chunk is loaded only if the range ends inside it.
+    private func trim(
+        _ list: inout ChunkedList, to positions: Range<Int>, _ value: inout StoredValue?
+    ) -> CommandReply {
+        guard !positions.isEmpty else {
+            value = nil
+            return .ok
+        }
+        let count = list.count
+        for (atHead, dropped) in [
+            (true, positions.lowerBound), (false, count - positions.upperBound),
+        ] {
+            var remaining = list.dropChunks(dropped, atHead: atHead)
+            if remaining > 0, let chunk = list.chunk(atHead: atHead) {
+                guard let text = value?.loadedChunks[chunk.name] else {
+                    value?.missingChunks = [chunk.name]
+                    return .null
+                }
+                list.inlineChunk(atHead: atHead, text)
+            }
+            remaining = list.dropInline(remaining, atHead: atHead)
+            // No chunks remain, so the rest is dropped from the opposite end.
+            if remaining > 0 { list.dropFromOppositeEnd(remaining, atHead: atHead) }
+        }
+        if list.hasChunks {
+            value?.bytes = list.text
+        } else {
+            value = StoredValue(list.head + list.tail, .list, expiry: value?.expiry)
+        }
+        return .ok
+    }
+
+    /// Returns the elements in a range of indexes, loading only the chunks that overlap it.
+    private func range(
+        _ positions: Range<Int>, of list: ChunkedList, _ value: inout StoredValue?,
+        _ context: Context
+    ) -> CommandReply {
+        guard !positions.isEmpty else { return .array([]) }
+        var text: [UInt8] = []
+        var missingChunks: [[UInt8]] = []
+        var (start, skipped, bytes) = (0, 0, 0)
+
+        func take(_ elements: Int, _ length: Int, _ lines: () -> [UInt8]?) {
+            defer { start += elements }
+            guard start + elements > positions.lowerBound else {
+                skipped += elements
+                return
+            }
+            guard start < positions.upperBound else { return }
+            bytes += length
+            text += lines() ?? []
+        }
+
+        take(CollectionText.count(list.head), list.head.count) { list.head }
+        for chunk in list.chunks {
+            take(chunk.elements, chunk.bytes) {
+                let lines = value?.loadedChunks[chunk.name]
+                if lines == nil { missingChunks.append(chunk.name) }
+                return lines
+            }
+        }
+        take(CollectionText.count(list.tail), list.tail.count) { list.tail }
+        guard bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(bytes) }
+        guard missingChunks.isEmpty else {
+            value?.missingChunks = missingChunks
+            return .null
+        }
+        let (first, last) = (positions.lowerBound - skipped, positions.upperBound - 1 - skipped)
+        var subset: StoredValue? = StoredValue(text, .list)
+        let arguments = ["lrange", "\(first)", "\(last)"].map { Array($0.utf8) }
+        return AtomicCommand(arguments).apply(to: &subset, context)
+    }
+
+    /// Loads all chunks and runs the command on the reassembled list. This is the fallback for all
+    /// other commands.
+    private func apply(
+        toEntire list: ChunkedList, in value: inout StoredValue?, _ context: Context
+    ) -> CommandReply {
+        guard list.bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(list.bytes) }
+        guard let text = value?.reassembledText(list) else { return .null }
+        var all: StoredValue? = StoredValue(text, .list, expiry: value?.expiry)
+        var context = context
+        context.maxValueSize = max(context.maxValueSize, ChunkedList.maxLoadSize)
+        let reply = apply(to: &all, context)
+        if all?.bytes != text { value = all }
+        return reply
+    }
+
+    static func loadLimitError(_ bytes: Int) -> CommandReply {
+        .error(
+            "ERR the command would load \(bytes) bytes of the value, the limit is"
+                + " \(ChunkedList.maxLoadSize); nothing was written")
+    }
+}

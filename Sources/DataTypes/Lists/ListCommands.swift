@@ -1,0 +1,180 @@
+import GrepvineDistCore
+
+extension AtomicCommand {
+    /// The single-key list commands.
+    static let listCommands: [CommandDefinition] = [
+        .writes("lpush", -3, "list", "Prepends elements to a list.") {
+            (value, arguments, _) throws(CommandFailure) in
+            try push(&value, arguments, atHead: true)
+        },
+        .writes("rpush", -3, "list", "Appends elements to a list.") {
+            (value, arguments, _) throws(CommandFailure) in
+            try push(&value, arguments, atHead: false)
+        },
+        .writes("lpushx", -3, "list", "Prepends elements to a list only if the list exists.") {
+            (value, arguments, _) throws(CommandFailure) in
+            value == nil ? .count(0) : try push(&value, arguments, atHead: true)
+        },
+        .writes("rpushx", -3, "list", "Appends elements to a list only if the list exists.") {
+            (value, arguments, _) throws(CommandFailure) in
+            value == nil ? .count(0) : try push(&value, arguments, atHead: false)
+        },
+        .writes("lpop", -2, "list", "Removes and returns the first elements of a list.") {
+            (value, arguments, _) throws(CommandFailure) in try pop(&value, arguments, atHead: true)
+        },
+        .writes("rpop", -2, "list", "Removes and returns the last elements of a list.") {
+            (value, arguments, _) throws(CommandFailure) in
+            try pop(&value, arguments, atHead: false)
+        },
+        .reads("llen", 2, "list", "Returns the length of a list.") {
+            (value, _, _) throws(CommandFailure) in .count(try elements(value, .list).count)
+        },
+        .reads("lrange", 4, "list", "Returns the elements of a list in a range of indexes.") {
+            (value, arguments, _) throws(CommandFailure) in
+            let elements = try elements(value, .list)
+            let positions = clampedRange(
+                try arguments.integer(1), try arguments.integer(2), of: elements.count)
+            return .array(elements[positions].map { .bytes($0.name) })
+        },
+        .reads("lindex", 3, "list", "Returns the list element at an index.") {
+            (value, arguments, _) throws(CommandFailure) in
+            let elements = try elements(value, .list)
+            guard let resolveIndex = resolveIndex(try arguments.count(1), of: elements.count) else {
+                return .null
+            }
+            return .bytes(elements[resolveIndex].name)
+        },
+        .reads(
+            "lpos", -3, "list", "Returns the indexes of matching elements in a list.", findPositions
+        ),
+        .writes("lset", 4, "list", "Replaces the list element at an index.") {
+            (value, arguments, _) throws(CommandFailure) in
+            var elements = try elements(value, .list)
+            guard value != nil else { throw CommandFailure(text: "ERR no such key") }
+            guard let resolveIndex = resolveIndex(try arguments.count(1), of: elements.count) else {
+                throw CommandFailure(text: "ERR index out of range")
+            }
+            elements[resolveIndex].name = try arguments[2]
+            store(elements, .list, in: &value)
+            return .ok
+        },
+        .writes(
+            "linsert", 5, "list", "Inserts an element before or after another element of a list."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            let side = try arguments.option(1)
+            guard side == "BEFORE" || side == "AFTER" else { throw .syntax }
+            var elements = try elements(value, .list)
+            guard value != nil else { return .count(0) }
+            let pivot = try arguments[2]
+            guard let resolveIndex = elements.firstIndex(where: { $0.name == pivot }) else {
+                return .integer(-1)
+            }
+            elements.insert(
+                CollectionElement(try arguments[3]),
+                at: side == "AFTER" ? resolveIndex + 1 : resolveIndex)
+            store(elements, .list, in: &value)
+            return .count(elements.count)
+        },
+        .writes("lrem", 4, "list", "Removes occurrences of an element from a list.") {
+            (value, arguments, _) throws(CommandFailure) in
+            var elements = try elements(value, .list)
+            let (count, name) = (try arguments.count(1), try arguments[2])
+            var remaining = count == 0 ? Int.max : abs(max(count, -Int.max))
+            let before = elements.count
+            if count < 0 { elements.reverse() }
+            elements.removeAll { element in
+                guard remaining > 0, element.name == name else { return false }
+                remaining -= 1
+                return true
+            }
+            if count < 0 { elements.reverse() }
+            if elements.count < before { store(elements, .list, in: &value) }
+            return .count(before - elements.count)
+        },
+        .writes("ltrim", 4, "list", "Trims a list to a range of indexes.") {
+            (value, arguments, _) throws(CommandFailure) in
+            let elements = try elements(value, .list)
+            let retained = clampedRange(
+                try arguments.integer(1), try arguments.integer(2), of: elements.count)
+            if retained.count < elements.count {
+                store(Array(elements[retained]), .list, in: &value)
+            }
+            return .ok
+        },
+    ]
+
+    /// Resolves an index that counts from the end if negative. Returns nil if it is out of range.
+    private static func resolveIndex(_ index: Int, of count: Int) -> Int? {
+        let position = index < 0 ? index + count : index
+        return (0..<count).contains(position) ? position : nil
+    }
+
+    /// The fast path for RPUSH and LPUSH on a list that is already parsed. Returns the new length,
+    /// or nil if the command needs the general path.
+    func push(to value: inout StoredValue?, _ context: Context) -> Int? {
+        guard arguments.count > 1, value != nil, let last = arguments[0].last,
+            last == UInt8(ascii: "h"), ["rpush", "lpush"].contains(name)
+        else { return nil }
+        return value?.push(
+            arguments.dropFirst().map { CollectionElement($0) }, atHead: name == "lpush",
+            within: context.maxValueSize)
+    }
+
+    private static func push(
+        _ value: inout StoredValue?, _ arguments: CommandArguments, atHead: Bool
+    ) throws(CommandFailure) -> CommandReply {
+        var elements = try elements(value, .list)
+        let new = arguments.rest(1).map { CollectionElement($0) }
+        if atHead { elements.insert(contentsOf: new.reversed(), at: 0) } else { elements += new }
+        store(elements, .list, in: &value)
+        return .count(elements.count)
+    }
+
+    private static func pop(
+        _ value: inout StoredValue?, _ arguments: CommandArguments, atHead: Bool
+    ) throws(CommandFailure) -> CommandReply {
+        let count = arguments.count > 1 ? try arguments.count(1) : 1
+        guard count >= 0 else {
+            throw .notPositive
+        }
+        var elements = try elements(value, .list)
+        guard value != nil else { return .null }
+        let taken =
+            atHead
+            ? Array(elements.prefix(count)) : Array(elements.suffix(count).reversed())
+        if atHead {
+            elements.removeFirst(taken.count)
+        } else {
+            elements.removeLast(taken.count)
+        }
+        store(elements, .list, in: &value)
+        let replies = taken.map { CommandReply.bytes($0.name) }
+        return arguments.count > 1 ? .array(replies) : replies.first ?? .null
+    }
+
+    /// Implements `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]`.
+    private static let findPositions: Handler = { (value, arguments, _) throws(CommandFailure) in
+        let name = try arguments[1]
+        var (rank, count, maxLength): (Int, Int?, Int) = (1, nil, 0)
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let number = try arguments.count(index + 1)
+            switch try arguments.option(index) {
+            case "RANK": rank = number
+            case "COUNT" where number >= 0: count = number
+            case "MAXLEN" where number >= 0: maxLength = number
+            default: throw .syntax
+            }
+        }
+        guard rank != 0, rank > -Int.max else {
+            throw CommandFailure(text: "ERR RANK can't be zero")
+        }
+        let elements = try elements(value, .list)
+        var positions = Array(elements.indices)
+        if rank < 0 { positions.reverse() }
+        if maxLength > 0 { positions = Array(positions.prefix(maxLength)) }
+        let found = positions.filter { elements[$0].name == name }.dropFirst(abs(rank) - 1)
+        guard let count else { return found.first.map { .count($0) } ?? .null }
+        return .array(found.prefix(count == 0 ? .max : count).map { .count($0) })
+    }
+}

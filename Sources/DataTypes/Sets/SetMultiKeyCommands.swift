@@ -1,0 +1,62 @@
+import GrepvineDistCore
+
+/// The multi-key set commands.
+extension TransactionContext {
+    static let setCommands: [MultiKeyCommand] =
+        [
+            MultiKeyCommand("smove", 4, (1, 2, 1), "set", "Moves a member from one set to another.")
+            {
+                (transaction, arguments) throws(CommandFailure) in
+                let member = try arguments[3]
+                guard try transaction.value(of: try arguments[1]) != nil else { return .integer(0) }
+                _ = try AtomicCommand.elements(try transaction.value(of: try arguments[2]), .set)
+                let reply = transaction.perform([Array("srem".utf8), try arguments[1], member])
+                guard reply == .integer(1) else { return reply }
+                _ = transaction.perform([Array("sadd".utf8), try arguments[2], member])
+                return reply
+            }
+        ]
+        + [
+            ("sinter", "Computes the intersection of sets."),
+            ("sunion", "Computes the union of sets."),
+            ("sdiff", "Computes the difference between the first set and the others."),
+        ].flatMap { name, summary in
+            [
+                MultiKeyCommand(name, -2, (1, -1, 1), "set", summary, write: false) {
+                    (transaction, arguments) throws(CommandFailure) in
+                    .set(try combine(&transaction, name, arguments.rest(1)).map { .bytes($0) })
+                },
+                MultiKeyCommand(
+                    name + "store", -3, (1, -1, 1), "set", summary + " Stores the result in a key."
+                ) {
+                    (transaction, arguments) throws(CommandFailure) in
+                    let members = try combine(&transaction, name, arguments.rest(2))
+                    var value: StoredValue?
+                    AtomicCommand.store(members.map { CollectionElement($0) }, .set, in: &value)
+                    try transaction.set(try arguments[1], to: value)
+                    return .count(members.count)
+                },
+            ]
+        }
+
+    /// Returns the intersection, difference or union of sets, with the members in order of first
+    /// occurrence.
+    private static func combine(
+        _ transaction: inout TransactionContext, _ name: String, _ keys: ArraySlice<[UInt8]>
+    ) throws(CommandFailure) -> [[UInt8]] {
+        var sets: [[[UInt8]]] = []
+        for key in keys {
+            sets.append(
+                try AtomicCommand.elements(try transaction.value(of: key), .set).map(\.name))
+        }
+        guard let first = sets.first else { throw .wrongArity }
+        let others = sets.dropFirst().map { Set($0) }
+        switch name {
+        case "sinter": return first.filter { member in others.allSatisfy { $0.contains(member) } }
+        case "sdiff": return first.filter { member in !others.contains { $0.contains(member) } }
+        default:
+            var seen: Set<[UInt8]> = []
+            return sets.joined().filter { seen.insert($0).inserted }
+        }
+    }
+}

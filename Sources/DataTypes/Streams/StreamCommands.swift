@@ -1,0 +1,243 @@
+import GrepvineDistCore
+
+extension AtomicCommand {
+    /// The single-key commands on stream entries.
+    static let streamCommands: [CommandDefinition] = [
+        .writes(
+            "xadd", -5, "stream", "Appends an entry to a stream and optionally trims the stream.",
+            addEntry),
+        .writes("xdel", -3, "stream", "Deletes entries from a stream.") {
+            (value, arguments, _) throws(CommandFailure) in
+            var stream = try StreamValue(value)
+            var ids: [StreamID] = []
+            for argument in arguments.rest(1) { ids.append(try entryID(argument)) }
+            try stream.prepare(ids)
+            var count = 0
+            for idArgument in ids where try stream.delete(idArgument) { count += 1 }
+            if count > 0 { stream.store(in: &value) }
+            return .count(count)
+        },
+        .writes(
+            "xtrim", -4, "stream",
+            "Removes the oldest entries of a stream, by length or by minimum ID."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            var stream = try StreamValue(value)
+            var index = 1
+            let count = try trim(&stream, arguments, &index)
+            guard let count, index == arguments.count else { throw .syntax }
+            if count > 0 { stream.store(in: &value) }
+            return .count(count)
+        },
+        .writes(
+            "xsetid", -3, "stream",
+            "Sets the last generated ID of a stream."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            guard value != nil else { throw CommandFailure(text: "ERR no such key") }
+            var stream = try StreamValue(value)
+            let id = try entryID(arguments[1])
+            guard id >= (try stream.latest?.id ?? .lowest) else {
+                throw CommandFailure(
+                    text: "ERR The ID specified in XSETID is smaller than the target stream top"
+                        + " item")
+            }
+            guard id >= stream.maxDeletedID else {
+                throw CommandFailure(
+                    text: "ERR The ID specified in XSETID is smaller than current"
+                        + " max_deleted_entry_id")
+            }
+            stream.lastID = id
+            for index in stride(from: 2, to: arguments.count, by: 2) {
+                switch try arguments.option(index) {
+                case "ENTRIESADDED":
+                    let count = try arguments.integer(index + 1)
+                    guard count >= stream.count else {
+                        throw CommandFailure(
+                            text: "ERR The entries_added specified in XSETID is smaller than the"
+                                + " target stream length")
+                    }
+                    stream.set(added: count, deleted: nil)
+                case "MAXDELETEDID":
+                    let deleted = try entryID(arguments[index + 1])
+                    guard deleted <= id else {
+                        throw CommandFailure(
+                            text: "ERR The ID specified in XSETID is smaller than the provided"
+                                + " max_deleted_entry_id")
+                    }
+                    stream.set(added: nil, deleted: deleted)
+                default: throw .syntax
+                }
+            }
+            stream.store(in: &value)
+            return .ok
+        },
+        .reads("xlen", 2, "stream", "Returns the number of entries in a stream.") {
+            (value, _, _) throws(CommandFailure) in .count(try StreamValue(value).count)
+        },
+        .reads("xrange", -4, "stream", "Returns the stream entries in a range of IDs.") {
+            (value, arguments, _) throws(CommandFailure) in
+            try entries(
+                value, arguments, first: try arguments[1], last: try arguments[2], reversed: false)
+        },
+        .reads(
+            "xrevrange", -4, "stream", "Returns the stream entries in a range of IDs, newest first."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            try entries(
+                value, arguments, first: try arguments[2], last: try arguments[1], reversed: true)
+        },
+    ]
+
+    static let invalidEntryID = CommandFailure(
+        text: "ERR Invalid stream ID specified as stream command argument")
+
+    static func entryID(_ text: [UInt8]) throws(CommandFailure) -> StreamID {
+        guard let id = StreamID(text) else { throw invalidEntryID }
+        return id
+    }
+
+    /// Implements `XADD key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] THRESHOLD [LIMIT N]] (* | ID)
+    /// FIELD VALUE…`.
+    private static let addEntry: Handler = { (value, arguments, context) throws(CommandFailure) in
+        var stream = try StreamValue(value)
+        var index = 1
+        if try arguments.option(index) == "NOMKSTREAM" {
+            guard value != nil else { return .null }
+            index += 1
+        }
+        let trimIndex = index
+        var emptyStream = try StreamValue(nil)
+        _ = try trim(&emptyStream, arguments, &index)
+        if try arguments.option(index) == "NOMKSTREAM" {
+            guard value != nil else { return .null }
+            index += 1
+        }
+        let idArgument = try arguments[index]
+        let fields = arguments.rest(index + 1)
+        guard !fields.isEmpty, fields.count % 2 == 0 else {
+            throw CommandFailure(text: "ERR wrong number of arguments for 'xadd' command")
+        }
+        let id = try newID(idArgument, after: stream.lastID, context)
+        stream.add(StreamValue.Entry(id: id, fields: fields))
+        index = trimIndex
+        _ = try trim(&stream, arguments, &index)
+        stream.store(in: &value)
+        return .bytes(id.text)
+    }
+
+    private static let exhausted = CommandFailure(
+        text: "ERR The stream has exhausted the last possible ID, unable to add more items")
+
+    /// Resolves the ID argument of XADD: `*` for the current time, `5-*` for the next sequence
+    /// number at time 5, or an explicit ID.
+    private static func newID(
+        _ idArgument: [UInt8], after last: StreamID, _ context: Context
+    ) throws(CommandFailure) -> StreamID {
+        if idArgument == [UInt8(ascii: "*")] {
+            let now = StreamID(time: UInt64(clamping: context.now.milliseconds), sequence: 0)
+            if now > last { return now }
+            guard let next = last.next else { throw exhausted }
+            return next
+        }
+        var id: StreamID
+        if idArgument.suffix(2).elementsEqual("-*".utf8) {
+            id = try entryID(Array(idArgument.dropLast(2)))
+            if id.time == last.time {
+                guard last < .highest else { throw exhausted }
+                if last.sequence < .max { id.sequence = last.sequence + 1 }
+            }
+        } else {
+            id = try entryID(idArgument)
+        }
+        guard id > .lowest else {
+            throw CommandFailure(text: "ERR The ID specified in XADD must be greater than 0-0")
+        }
+        guard id > last else {
+            throw CommandFailure(
+                text: "ERR The ID specified in XADD is equal or smaller than the target stream top"
+                    + " item")
+        }
+        return id
+    }
+
+    /// Applies the MAXLEN or MINID option at `index` and advances `index` past it. Returns the
+    /// number of entries removed, or nil if there is no such option.
+    private static func trim(
+        _ stream: inout StreamValue, _ arguments: CommandArguments, _ index: inout Int
+    ) throws(CommandFailure) -> Int? {
+        let option = try arguments.option(index)
+        guard option == "MAXLEN" || option == "MINID" else { return nil }
+        index += 1
+        let modifier = try arguments.option(index)
+        let isApproximate = modifier == "~"
+        if isApproximate || modifier == "=" { index += 1 }
+        let count: Int
+        if option == "MAXLEN" {
+            let maxLength = try arguments.count(index)
+            guard maxLength >= 0 else {
+                throw CommandFailure(text: "ERR The MAXLEN argument must be >= 0.")
+            }
+            count = stream.trim(to: maxLength)
+        } else {
+            count = try stream.trim(below: try entryID(arguments[index]))
+        }
+        index += 1
+        if index + 1 < arguments.count, try arguments.option(index) == "LIMIT" {
+            guard isApproximate else {
+                throw CommandFailure(
+                    text: "ERR syntax error, LIMIT cannot be used without the special ~ option")
+            }
+            index += 2
+        }
+        return count
+    }
+
+    private static func entries(
+        _ value: StoredValue?, _ arguments: CommandArguments, first: [UInt8], last: [UInt8],
+        reversed: Bool
+    ) throws(CommandFailure) -> CommandReply {
+        let range = try StreamIDRange(first, last)
+        var limit = Int.max
+        if arguments.count > 3 {
+            guard arguments.count == 5, try arguments.option(3) == "COUNT" else { throw .syntax }
+            limit = max(0, try arguments.count(4))
+        }
+        let found = try StreamValue(value).entries(
+            from: range.first, through: range.last, limit: limit, reversed: reversed)
+        return .array(found.map(\.reply))
+    }
+}
+
+/// A range of stream IDs. A bound is `-`, `+`, `5`, `5-1`, or exclusive as in `(5-1`.
+struct StreamIDRange {
+    /// The lowest ID in the range. Both `first` and `last` are inclusive.
+    let first: StreamID
+    let last: StreamID
+
+    init(_ first: [UInt8], _ last: [UInt8]) throws(CommandFailure) {
+        let (low, isAbove) = try Self.end(first, sequence: 0)
+        let (high, isBelow) = try Self.end(last, sequence: .max)
+        guard let lowest = isAbove ? low.next : low else {
+            throw CommandFailure(text: "ERR invalid start ID for the interval")
+        }
+        guard let highest = isBelow ? high.previous : high else {
+            throw CommandFailure(text: "ERR invalid end ID for the interval")
+        }
+        (self.first, self.last) = (lowest, highest)
+    }
+
+    func contains(_ id: StreamID) -> Bool { first <= id && id <= last }
+
+    private static func end(
+        _ text: [UInt8], sequence: UInt64
+    ) throws(CommandFailure) -> (StreamID, isOpen: Bool) {
+        if text.elementsEqual("-".utf8) { return (.lowest, false) }
+        if text.elementsEqual("+".utf8) { return (.highest, false) }
+        let isOpen = text.first == UInt8(ascii: "(")
+        guard let id = StreamID(text.dropFirst(isOpen ? 1 : 0), sequence: sequence) else {
+            throw AtomicCommand.invalidEntryID
+        }
+        return (id, isOpen)
+    }
+}

@@ -1,0 +1,338 @@
+import GrepvineDistCore
+
+/// The XREAD, XREADGROUP, XGROUP and XINFO commands. A consumer group delivers each entry to one of
+/// its consumers.
+extension TransactionContext {
+    static let streamCommands: [MultiKeyCommand] = [
+        MultiKeyCommand(
+            "xread", -4, (0, 0, 0), "stream",
+            "Returns the entries after the given IDs from one or more streams, optionally"
+                + " blocking.",
+            movable: .afterStreams(from: 1),
+            write: false, blocking: .blockOption(from: 1)
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            let options = try ReadOptions(arguments, from: 1)
+            try transaction.prepare(options.keys.map { Key($0) })
+            // Resolve `$` on the first attempt only, so that retries of a blocked XREAD see the
+            // entries added since.
+            var ids = options.ids
+            for (index, key) in options.keys.enumerated() {
+                let stream = try StreamValue(try transaction.stream(of: key))
+                switch ids[index] {
+                case [UInt8(ascii: "$")]: ids[index] = stream.lastID.text
+                case [UInt8(ascii: "+")]:
+                    let last = try stream.latest?.id.previous ?? stream.lastID
+                    ids[index] = last.text
+                default: break
+                }
+            }
+            transaction.rewrittenCommand = Array(arguments.all.dropLast(ids.count)) + ids
+            var replies: [CommandReply] = []
+            for (key, name) in zip(options.keys, ids) {
+                let stream = try StreamValue(try transaction.stream(of: key))
+                let found = try stream.entries(
+                    after: try AtomicCommand.entryID(name), limit: options.limit)
+                if !found.isEmpty { replies += [.bytes(key), .array(found.map(\.reply))] }
+            }
+            return replies.isEmpty ? .null : .streams(replies)
+        },
+        MultiKeyCommand(
+            "xreadgroup", -7, (0, 0, 0), "stream",
+            "Delivers new or pending stream entries to a consumer of a group, optionally"
+                + " blocking.",
+            movable: .afterStreams(from: 4), blocking: .blockOption(from: 4), readGroup),
+        MultiKeyCommand(
+            "xgroup", -2, (2, 2, 1), "stream",
+            "Creates, changes and deletes consumer groups and their consumers.", manageGroup),
+        MultiKeyCommand(
+            "xinfo", -2, (2, 2, 1), "stream",
+            "Returns information about a stream, its consumer groups or their consumers.",
+            write: false, describe),
+    ]
+
+    /// The arguments of XREAD and XREADGROUP: `[COUNT N] [BLOCK MILLISECONDS] [NOACK] STREAMS KEY…
+    /// ID…`.
+    private struct ReadOptions {
+        let keys: [[UInt8]]
+        let ids: [[UInt8]]
+        var limit = Int.max
+        var isNoAck = false
+
+        init(_ arguments: CommandArguments, from start: Int) throws(CommandFailure) {
+            var index = start
+            while try arguments.option(index) != "STREAMS" {
+                switch try arguments.option(index) {
+                case "COUNT":
+                    index += 1
+                    let count = try arguments.count(index)
+                    limit = count > 0 ? count : .max
+                case "BLOCK":
+                    index += 1
+                    guard try arguments.integer(index) >= 0 else {
+                        throw CommandFailure(text: "ERR timeout is negative")
+                    }
+                case "NOACK" where start > 1: isNoAck = true
+                default: throw .syntax
+                }
+                index += 1
+            }
+            let rest = Array(arguments.rest(index + 1))
+            guard !rest.isEmpty, rest.count % 2 == 0 else {
+                throw CommandFailure(
+                    text:
+                        "ERR Unbalanced '\(arguments.name)' list of streams: for each stream"
+                        + " key an ID,"
+                        + " '+', or '$' must be specified.")
+            }
+            keys = Array(rest.prefix(rest.count / 2))
+            ids = Array(rest.suffix(rest.count / 2))
+        }
+    }
+
+    private static let readGroup: MultiKeyCommand.Handler = {
+        (transaction, arguments) throws(CommandFailure) in
+        guard try arguments.option(1) == "GROUP" else { throw .syntax }
+        let (group, consumer) = (try arguments[2], try arguments[3])
+        let options = try ReadOptions(arguments, from: 4)
+        try transaction.prepare(options.keys.map { Key($0) })
+        let now = transaction.context.now.milliseconds
+        var replies: [CommandReply] = []
+        for (key, name) in zip(options.keys, options.ids) {
+            var value = try transaction.stream(of: key)
+            var stream = try StreamValue(value)
+            let position = try AtomicCommand.groupIndex(group, of: stream, arguments.name)
+            guard name == [UInt8(ascii: ">")] else {
+                // An explicit ID reads the consumer's own pending entries again.
+                let first = try AtomicCommand.entryID(name)
+                let consumerPending = stream.groups[position].pending.filter {
+                    $0.consumer == consumer && $0.id > first
+                }
+                let delivered = consumerPending.prefix(options.limit)
+                try stream.prepare(delivered.map(\.id))
+                var entries: [CommandReply] = []
+                for old in delivered {
+                    guard let entry = try stream.entry(old.id) else {
+                        entries.append(.array([.bytes(old.id.text), .null]))
+                        continue
+                    }
+                    entries.append(entry.reply)
+                    stream.groups[position].deliver(
+                        old.id, to: consumer, at: now, count: old.deliveryCount + 1)
+                }
+                if stream.groups[position].markSeen(consumer, at: now, every: 10_000)
+                    || !delivered.isEmpty
+                {
+                    stream.store(in: &value)
+                    try transaction.set(key, to: value)
+                }
+                replies += [.bytes(key), .array(entries)]
+                continue
+            }
+            let found = try stream.entries(
+                after: stream.groups[position].lastDeliveredID, limit: options.limit)
+            guard let last = found.last else {
+                // Update the seen time even without new entries, so that a polling consumer does
+                // not look dead.
+                if stream.groups[position].markSeen(consumer, at: now, every: 10_000) {
+                    stream.store(in: &value)
+                    try transaction.set(key, to: value)
+                }
+                continue
+            }
+            replies += [.bytes(key), .array(found.map(\.reply))]
+            stream.groups[position].lastDeliveredID = last.id
+            stream.groups[position].markSeen(consumer, at: now)
+            if !options.isNoAck {
+                for entry in found {
+                    stream.groups[position].deliver(entry.id, to: consumer, at: now)
+                }
+            }
+            stream.store(in: &value)
+            try transaction.set(key, to: value)
+        }
+        return replies.isEmpty ? .null : .streams(replies)
+    }
+
+    private static let manageGroup: MultiKeyCommand.Handler = {
+        (transaction, arguments) throws(CommandFailure) in
+        let (subcommand, key, name) = (try arguments.option(1), try arguments[2], try arguments[3])
+        var value = try transaction.stream(of: key)
+        let createsStream = subcommand == "CREATE" && arguments.rest(5).contains { $0.count == 8 }
+        guard value != nil || createsStream else {
+            throw CommandFailure(
+                text:
+                    "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you"
+                    + " may want to use the MKSTREAM option to create an empty stream"
+                    + " automatically."
+            )
+        }
+        var stream = try StreamValue(value)
+        let reply: CommandReply
+        switch subcommand {
+        case "CREATE":
+            let last =
+                try arguments[4] == [UInt8(ascii: "$")]
+                ? stream.lastID : AtomicCommand.entryID(arguments[4])
+            guard !stream.groups.contains(where: { $0.name == name }) else {
+                throw CommandFailure(text: "BUSYGROUP Consumer Group name already exists")
+            }
+            stream.groups.append(StreamValue.ConsumerGroup(name: name, lastDeliveredID: last))
+            reply = .ok
+        case "SETID":
+            let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
+            stream.groups[position].lastDeliveredID =
+                try arguments[4] == [UInt8(ascii: "$")]
+                ? stream.lastID : AtomicCommand.entryID(arguments[4])
+            reply = .ok
+        case "DESTROY":
+            let before = stream.groups.count
+            stream.groups.removeAll { $0.name == name }
+            reply = .count(before - stream.groups.count)
+        case "CREATECONSUMER":
+            let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
+            let consumer = try arguments[4]
+            let isNew = !stream.groups[position].consumers.contains { $0.name == consumer }
+            if isNew {
+                stream.groups[position].markSeen(consumer, at: transaction.context.now.milliseconds)
+            }
+            reply = .flag(isNew)
+        case "DELCONSUMER":
+            let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
+            let consumer = try arguments[4]
+            let before = stream.groups[position].pending.count
+            stream.groups[position].pending.removeAll { $0.consumer == consumer }
+            stream.groups[position].consumers.removeAll { $0.name == consumer }
+            reply = .count(before - stream.groups[position].pending.count)
+        default: throw CommandFailure(text: "ERR unknown subcommand '\(subcommand)' of XGROUP")
+        }
+        stream.store(in: &value)
+        try transaction.set(key, to: value)
+        return reply
+    }
+
+    private static let describe: MultiKeyCommand.Handler = {
+        (transaction, arguments) throws(CommandFailure) in
+        let subcommand = try arguments.option(1)
+        guard let value = try transaction.stream(of: try arguments[2]) else {
+            throw CommandFailure(text: "ERR no such key")
+        }
+        let stream = try StreamValue(value)
+        let now = transaction.context.now.milliseconds
+        switch subcommand {
+        case "STREAM": return .map(try describe(stream, arguments))
+        case "GROUPS":
+            var groups: [CommandReply] = []
+            for group in stream.groups {
+                groups.append(
+                    .map([
+                        .text("name"), .bytes(group.name), .text("consumers"),
+                        .count(group.consumers.count), .text("pending"),
+                        .count(group.pending.count),
+                        .text("last-delivered-id"), .bytes(group.lastDeliveredID.text),
+                        .text("entries-read"),
+                        try entriesRead(by: group, of: stream), .text("lag"),
+                        .count(try stream.count(after: group.lastDeliveredID)),
+                    ]))
+            }
+            return .array(groups)
+        case "CONSUMERS":
+            let group = stream.groups[
+                try AtomicCommand.groupIndex(arguments[3], of: stream, arguments.name)]
+            return .array(
+                group.consumers.map { consumer in
+                    let idle = CommandReply.integer(max(0, now - consumer.seenTime))
+                    return .map([
+                        .text("name"), .bytes(consumer.name), .text("pending"),
+                        .count(group.pending.count { $0.consumer == consumer.name }), .text("idle"),
+                        idle, .text("inactive"), idle,
+                    ])
+                })
+        default: throw CommandFailure(text: "ERR unknown subcommand '\(subcommand)' of XINFO")
+        }
+    }
+
+    /// Implements `XINFO STREAM KEY [FULL [COUNT N]]`.
+    private static func describe(
+        _ stream: StreamValue, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> [CommandReply] {
+        // Streams have no radix tree here, so the radix tree fields are derived from the number of
+        // chunks.
+        let blocks = stream.chunkIndex.chunks.count + (stream.lines.isEmpty ? 0 : 1)
+        let (first, last) = (try stream.earliest, try stream.latest)
+        let fields: [CommandReply] = [
+            .text("length"), .count(stream.count), .text("radix-tree-keys"), .count(blocks),
+            .text("radix-tree-nodes"), .count(blocks + 1), .text("last-generated-id"),
+            .bytes(stream.lastID.text), .text("max-deleted-entry-id"),
+            .bytes(stream.maxDeletedID.text),
+            .text("entries-added"), .integer(stream.removedCount + Int64(stream.count)),
+            .text("recorded-first-entry-id"), .bytes((first?.id ?? .lowest).text),
+        ]
+        guard arguments.count > 3 else {
+            return fields + [
+                .text("groups"), .count(stream.groups.count), .text("first-entry"),
+                first?.reply ?? .null, .text("last-entry"), last?.reply ?? .null,
+            ]
+        }
+        var limit = 10
+        guard try arguments.option(3) == "FULL" else { throw .syntax }
+        if arguments.count > 4 {
+            guard arguments.count == 6, try arguments.option(4) == "COUNT" else { throw .syntax }
+            limit = try arguments.count(5)
+        }
+        if limit <= 0 { limit = .max }
+        var groups: [CommandReply] = []
+        for group in stream.groups { groups.append(try describe(group, of: stream, limit: limit)) }
+        return fields + [
+            .text("entries"), .array(try stream.entries(limit: limit).map(\.reply)),
+            .text("groups"), .array(groups),
+        ]
+    }
+
+    /// Returns the `entries-read` counter of a consumer group. It is null if unknown, for example
+    /// after unread entries were deleted.
+    private static func entriesRead(
+        by group: StreamValue.ConsumerGroup, of stream: StreamValue
+    ) throws(CommandFailure) -> CommandReply {
+        guard group.lastDeliveredID > .lowest, stream.maxDeletedID <= group.lastDeliveredID else {
+            return .null
+        }
+        return .integer(
+            stream.removedCount
+                + Int64(stream.count - (try stream.count(after: group.lastDeliveredID))))
+    }
+
+    private static func describe(
+        _ group: StreamValue.ConsumerGroup, of stream: StreamValue, limit: Int
+    ) throws(CommandFailure) -> CommandReply {
+        let pending = group.pending.prefix(limit).map { pending in
+            CommandReply.array([
+                .bytes(pending.id.text), .bytes(pending.consumer), .integer(pending.deliveryTime),
+                .integer(pending.deliveryCount),
+            ])
+        }
+        let consumers = group.consumers.map { consumer in
+            let delivered = group.pending.filter { $0.consumer == consumer.name }
+            let pending = delivered.prefix(limit).map { pending in
+                CommandReply.array([
+                    .bytes(pending.id.text), .integer(pending.deliveryTime),
+                    .integer(pending.deliveryCount),
+                ])
+            }
+            return CommandReply.map([
+                .text("name"), .bytes(consumer.name), .text("seen-time"),
+                .integer(consumer.seenTime),
+                .text("active-time"), .integer(consumer.seenTime), .text("pel-count"),
+                .count(delivered.count), .text("pending"), .array(pending),
+            ])
+        }
+        return .map([
+            .text("name"), .bytes(group.name), .text("last-delivered-id"),
+            .bytes(group.lastDeliveredID.text),
+            .text("entries-read"), try entriesRead(by: group, of: stream), .text("lag"),
+            .count(try stream.count(after: group.lastDeliveredID)), .text("pel-count"),
+            .count(group.pending.count), .text("pending"), .array(pending), .text("consumers"),
+            .array(consumers),
+        ])
+    }
+}

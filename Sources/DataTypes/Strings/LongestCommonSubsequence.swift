@@ -1,0 +1,120 @@
+import GrepvineDistCore
+
+extension TransactionContext {
+    static let stringCommands: [MultiKeyCommand] = [
+        MultiKeyCommand(
+            "lcs", -3, (1, 2, 1), "string",
+            "Returns the longest common subsequence of two strings.",
+            write: false
+        ) {
+            (transaction, arguments) throws(CommandFailure) in
+            var options = LongestCommonSubsequence.ReplyOptions()
+            var index = 3
+            while index < arguments.count {
+                switch String(decoding: try arguments[index], as: UTF8.self).uppercased() {
+                case "LEN": options.returnsLength = true
+                case "IDX": options.returnsIndexes = true
+                case "WITHMATCHLEN": options.withMatchLength = true
+                case "MINMATCHLEN":
+                    index += 1
+                    options.minMatchLength = try arguments.count(index)
+                default: throw .syntax
+                }
+                index += 1
+            }
+            guard !(options.returnsLength && options.returnsIndexes) else {
+                throw CommandFailure(
+                    text: "ERR If you want both the length and indexes, please just use IDX.")
+            }
+            let values = try [arguments[1], arguments[2]].map { (key) throws(CommandFailure) in
+                try AtomicCommand.stringValue(try transaction.value(of: key))?.bytes ?? []
+            }
+            return try LongestCommonSubsequence(values[0], values[1]).reply(options)
+        }
+    ]
+}
+
+/// The longest common subsequence of two strings, computed by dynamic programming for the LCS
+/// command.
+struct LongestCommonSubsequence {
+    struct ReplyOptions {
+        var returnsLength = false
+        var returnsIndexes = false
+        var withMatchLength = false
+        var minMatchLength = 0
+    }
+
+    /// A run of bytes that both strings share, as an inclusive range in each.
+    private struct Match {
+        var first: ClosedRange<Int>
+        var second: ClosedRange<Int>
+    }
+
+    /// The maximum number of table cells, which bounds running time and memory. A cell takes four
+    /// bytes.
+    private static let maxCells = 1 << 25
+
+    private let first: [UInt8]
+    private let second: [UInt8]
+    /// The table of subsequence lengths for each pair of prefixes, in row-major order.
+    private var lengths: [UInt32]
+
+    init(_ first: [UInt8], _ second: [UInt8]) throws(CommandFailure) {
+        let (cells, overflow) = (first.count + 1).multipliedReportingOverflow(by: second.count + 1)
+        guard !overflow, cells <= Self.maxCells else {
+            throw CommandFailure(
+                text: "ERR the strings are too long for LCS: the limit for the product of"
+                    + " their lengths is \(Self.maxCells)")
+        }
+        (self.first, self.second) = (first, second)
+        lengths = Array(repeating: 0, count: cells)
+        let width = second.count + 1
+        for row in 0..<first.count {
+            for column in 0..<second.count {
+                let cell = (row + 1) * width + column + 1
+                lengths[cell] =
+                    first[row] == second[column]
+                    ? lengths[cell - width - 1] + 1
+                    : max(lengths[cell - 1], lengths[cell - width])
+            }
+        }
+    }
+
+    func reply(_ options: ReplyOptions) -> CommandReply {
+        let length = CommandReply.integer(Int64(lengths[lengths.count - 1]))
+        if options.returnsLength { return length }
+        // Backtrack from the end, which yields the matches in the order in which Redis returns
+        // them.
+        var text: [UInt8] = []
+        var matches: [Match] = []
+        var (row, column) = (first.count, second.count)
+        let width = second.count + 1
+        while row > 0, column > 0 {
+            if first[row - 1] == second[column - 1] {
+                (row, column) = (row - 1, column - 1)
+                text.append(first[row])
+                if let last = matches.last, last.first.lowerBound == row + 1,
+                    last.second.lowerBound == column + 1
+                {
+                    matches[matches.count - 1] = Match(
+                        first: row...last.first.upperBound, second: column...last.second.upperBound)
+                } else {
+                    matches.append(Match(first: row...row, second: column...column))
+                }
+            } else if lengths[(row - 1) * width + column] > lengths[row * width + column - 1] {
+                row -= 1
+            } else {
+                column -= 1
+            }
+        }
+        guard options.returnsIndexes else { return .bytes(text.reversed()) }
+        let found = matches.filter { $0.first.count >= options.minMatchLength }.map { match in
+            let ranges = [match.first, match.second].map { range in
+                CommandReply.array([.count(range.lowerBound), .count(range.upperBound)])
+            }
+            return CommandReply.array(
+                options.withMatchLength ? ranges + [.count(match.first.count)] : ranges)
+        }
+        return .map([.text("matches"), .array(found), .text("len"), length])
+    }
+}

@@ -1,0 +1,245 @@
+import GrepvineDistCore
+
+extension AtomicCommand {
+    /// The string commands, and the generic commands EXISTS, TYPE, DEL and UNLINK.
+    static let stringCommands: [CommandDefinition] = [
+        .reads("get", 2, "string", "Returns the string value of a key.") {
+            (value, _, _) throws(CommandFailure) in reply(try stringValue(value))
+        },
+        .reads("strlen", 2, "string", "Returns the length of a string in bytes.") {
+            (value, _, _) throws(CommandFailure) in .count(try stringValue(value)?.bytes.count ?? 0)
+        },
+        .reads("getrange", 4, "string", "Returns a substring of a string value.", range),
+        .reads("substr", 4, "string", "An alias of GETRANGE.", range),
+        .reads(
+            "exists", -2, "generic", "Returns how many of the given keys exist.", keys: .multiple
+        ) {
+            (value, _, _) throws(CommandFailure) in .flag(value != nil)
+        },
+        .reads(
+            "type", 2, "generic",
+            "Returns the type of a key: string, hash, list, set, zset, stream or none."
+        ) {
+            (value, _, _) throws(CommandFailure) in
+            .status(value?.contentType.redisName ?? "none")
+        },
+        .writes(
+            "set", -3, "string",
+            "Sets the string value of a key, optionally with a condition and an expiry.", set),
+        .writes(
+            "setnx", 3, "string", "Sets the string value of a key only if the key does not exist."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            guard value == nil else { return .flag(false) }
+            value = StoredValue(try arguments[1])
+            return .flag(true)
+        },
+        .writes(
+            "setex", 4, "string", "Sets the string value of a key with a time to live in seconds."
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            try set(&value, arguments, unit: "EX", context)
+        },
+        .writes(
+            "psetex", 4, "string",
+            "Sets the string value of a key with a time to live in milliseconds."
+        ) {
+            (value, arguments, context) throws(CommandFailure) in
+            try set(&value, arguments, unit: "PX", context)
+        },
+        .writes(
+            "getset", 3, "string", "Sets the string value of a key and returns the previous value."
+        ) {
+            (value, arguments, _) throws(CommandFailure) in
+            let old = reply(try stringValue(value))
+            value = StoredValue(try arguments[1])
+            return old
+        },
+        .writes("getdel", 2, "string", "Deletes a key and returns its string value.") {
+            (value, _, _) throws(CommandFailure) in
+            let old = reply(try stringValue(value))
+            value = nil
+            return old
+        },
+        .writes(
+            "del", -2, "generic", "Deletes keys. Each key is deleted independently.",
+            keys: .multiple, delete),
+        .writes("unlink", -2, "generic", "An alias of DEL.", keys: .multiple, delete),
+        .writes("delifeq", 3, "string", "Deletes a key only if it holds the given string.") {
+            (value, arguments, _) throws(CommandFailure) in
+            guard let stored = try stringValue(value), stored.bytes == (try arguments[1]) else {
+                return .flag(false)
+            }
+            value = nil
+            return .flag(true)
+        },
+        .writes("incr", 2, "string", "Increments the integer value of a key by one.") {
+            (value, _, _) throws(CommandFailure) in try add(1, to: &value)
+        },
+        .writes("decr", 2, "string", "Decrements the integer value of a key by one.") {
+            (value, _, _) throws(CommandFailure) in try add(-1, to: &value)
+        },
+        .writes("incrby", 3, "string", "Increments the integer value of a key by a number.") {
+            (value, arguments, _) throws(CommandFailure) in
+            try add(try arguments.integer(1), to: &value)
+        },
+        .writes("decrby", 3, "string", "Decrements the integer value of a key by a number.") {
+            (value, arguments, _) throws(CommandFailure) in
+            let number = try arguments.integer(1)
+            guard number != .min else {
+                throw CommandFailure(text: "ERR decrement would overflow")
+            }
+            return try add(-number, to: &value)
+        },
+        .writes(
+            "incrbyfloat", 3, "string", "Increments the value of a key by a floating-point number.",
+            addFloat),
+        .writes("append", 3, "string", "Appends to a string value and returns the new length.") {
+            (value, arguments, _) throws(CommandFailure) in
+            var stored = try stringValue(value) ?? StoredValue([])
+            stored.bytes += try arguments[1]
+            value = stored
+            return .count(stored.bytes.count)
+        },
+        .writes(
+            "setrange", 4, "string", "Overwrites part of a string value, starting at an offset.",
+            setRange),
+    ]
+
+    /// Returns the value if it is a string or nil. Throws WRONGTYPE for a collection.
+    static func stringValue(_ value: StoredValue?) throws(CommandFailure) -> StoredValue? {
+        guard value?.contentType.isCollection != true else { throw .wrongType }
+        return value
+    }
+
+    static func reply(_ value: StoredValue?) -> CommandReply {
+        value.map { .bytes($0.bytes) } ?? .null
+    }
+
+    private static let delete: Handler = { (value, _, _) throws(CommandFailure) in
+        defer { value = nil }
+        return .flag(value != nil)
+    }
+
+    private static func set(
+        _ value: inout StoredValue?, _ arguments: CommandArguments, unit: String, _ context: Context
+    ) throws(CommandFailure) -> CommandReply {
+        let expiry = try ExpiryArgument.time(
+            unit, try arguments.integer(1), context.now, command: arguments.name)
+        value = StoredValue(try arguments[2], expiry: expiry)
+        return .ok
+    }
+
+    /// Implements `SET key VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | (EX | PX | EXAT | PXAT)
+    /// TIME]`.
+    private static let set: Handler = { (value, arguments, context) throws(CommandFailure) in
+        var new = StoredValue(try arguments[1])
+        var condition: String?
+        var hasExpiry = false
+        var returnsOld = false
+        var isConditionMet = true
+        var index = 2
+        while index < arguments.count {
+            let option = try arguments.option(index)
+            switch option {
+            case "GET": returnsOld = true
+            case "NX", "XX", "IFEQ":
+                guard condition == nil else { throw .syntax }
+                condition = option
+                switch option {
+                case "NX": isConditionMet = value == nil
+                case "XX": isConditionMet = value != nil
+                default:
+                    index += 1
+                    guard index < arguments.count else { throw .syntax }
+                    let expected = try arguments[index]
+                    isConditionMet = try stringValue(value)?.bytes == expected
+                }
+            case "KEEPTTL", "EX", "PX", "EXAT", "PXAT":
+                guard !hasExpiry else { throw .syntax }
+                hasExpiry = true
+                if option == "KEEPTTL" {
+                    new.expiry = value?.expiry
+                } else {
+                    index += 1
+                    guard index < arguments.count else { throw .syntax }
+                    new.expiry = try ExpiryArgument.time(
+                        option, try arguments.integer(index), context.now, command: "set")
+                }
+            default: throw .syntax
+            }
+            index += 1
+        }
+        let old = returnsOld ? reply(try stringValue(value)) : .null
+        if isConditionMet { value = new }
+        return returnsOld ? old : isConditionMet ? .ok : .null
+    }
+
+    static func add(
+        _ number: Int64, to value: inout StoredValue?
+    ) throws(CommandFailure) -> CommandReply {
+        var stored = try stringValue(value) ?? StoredValue(Array("0".utf8))
+        guard let old = Int64(decimal: stored.bytes) else { throw .notInteger }
+        let (sum, overflow) = old.addingReportingOverflow(number)
+        guard !overflow else {
+            throw CommandFailure(text: "ERR increment or decrement would overflow")
+        }
+        stored.bytes = Array(String(sum).utf8)
+        value = stored
+        return .integer(sum)
+    }
+
+    private static let addFloat: Handler = { (value, arguments, _) throws(CommandFailure) in
+        var stored = try stringValue(value) ?? StoredValue(Array("0".utf8))
+        guard let old = Double(decimal: stored.bytes), let step = parseDouble(try arguments[1])
+        else { throw .notFloat }
+        let sum = old + step
+        guard sum.isFinite else {
+            throw CommandFailure(text: "ERR increment would produce NaN or Infinity")
+        }
+        stored.bytes = FixedPointDecimal.sum(stored.bytes, try arguments[1], fallback: sum)
+        value = stored
+        return .bytes(stored.bytes)
+    }
+
+    /// Implements GETRANGE. Both offsets are inclusive, and negative offsets count from the end.
+    private static let range: Handler = { (value, arguments, _) throws(CommandFailure) in
+        let bytes = try stringValue(value)?.bytes ?? []
+        let (first, last) = (try arguments.integer(1), try arguments.integer(2))
+        let clampedRange = Self.clampedRange(first, last, of: bytes.count)
+        return .bytes(Array(bytes[clampedRange]))
+    }
+
+    /// Converts inclusive start and stop indexes, which count from the end if negative, to a range
+    /// within `0..<count`.
+    static func clampedRange(_ first: Int64, _ last: Int64, of count: Int) -> Range<Int> {
+        let position = { (number: Int64) -> Int in
+            let limited = Int(max(-Int64(count) - 1, min(number, Int64(count))))
+            return limited < 0 ? limited + count : limited
+        }
+        let start = max(0, position(first))
+        let end = min(count, position(last) + 1)
+        return start < end ? start..<end : 0..<0
+    }
+
+    private static let setRange: Handler = { (value, arguments, context) throws(CommandFailure) in
+        let (offset, replacement) = (try arguments.integer(1), try arguments[2])
+        guard offset >= 0 else { throw CommandFailure(text: "ERR offset is out of range") }
+        var stored = try stringValue(value)
+        guard !replacement.isEmpty else { return .count(stored?.bytes.count ?? 0) }
+        // Check the sizes before allocating memory.
+        guard offset <= Int64(context.maxValueSize), replacement.count <= context.maxValueSize
+        else {
+            throw CommandFailure(
+                text: "ERR string exceeds maximum allowed size (max-value-size), the limit"
+                    + " is \(context.maxValueSize) bytes")
+        }
+        stored = stored ?? StoredValue([])
+        let end = Int(offset) + replacement.count
+        let missing = end - (stored?.bytes.count ?? 0)
+        if missing > 0 { stored?.bytes += [UInt8](repeating: 0, count: missing) }
+        stored?.bytes.replaceSubrange(Int(offset)..<end, with: replacement)
+        value = stored
+        return .count(stored?.bytes.count ?? 0)
+    }
+}

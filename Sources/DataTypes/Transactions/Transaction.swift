@@ -1,0 +1,33 @@
+package import GrepvineDistCore
+
+/// An atomic unit of work on several keys: a MULTI/EXEC block, a multi-key command or a script.
+package struct Transaction: Hashable, Sendable {
+    package enum Body: Hashable, Sendable {
+        /// The commands of a MULTI/EXEC block, each with its name and arguments.
+        case commands([[[UInt8]]])
+        /// A single command, whose reply is not wrapped in an array.
+        case command([[UInt8]])
+        case script([UInt8], keys: [[UInt8]], arguments: [[UInt8]])
+    }
+
+    package private(set) var body: Body
+    /// The versions that the WATCHed keys must still have, `.zero` for no value. On a mismatch the
+    /// transaction does not run.
+    package var watched: [Key: Version] = [:]
+    /// The keys that match each pattern that the transaction has listed so far.
+    package var keysByPattern: [[UInt8]: [Key]] = [:]
+    /// How long a blocking command such as BLPOP is retried while its reply is null. Nil runs it
+    /// once.
+    package var blockTimeout: Duration?
+    /// The database that the client selected. Scripts name its keys without the database prefix.
+    package var database = 0
+    /// Whether the script is forbidden to write, as with EVAL_RO.
+    package var isReadOnly = false
+
+    package init(_ body: Body) { self.body = body }
+
+    /// Replaces the command for later retries, such as an XREAD whose `$` was resolved to an ID.
+    package mutating func rewrite(_ command: [[UInt8]]?) {
+        if let command, case .command = body { body = .command(command) }
+    }
+}

@@ -1,0 +1,210 @@
+package import GrepvineDistCore
+
+/// The table of commands that can run in a transaction.
+extension TransactionContext {
+    static let handlers: [String: MultiKeyCommand.Handler] = Dictionary(
+        uniqueKeysWithValues: (commands + transactionOnlyCommands).map { ($0.name, $0.handler) })
+
+    /// The arity of each command by name, in the format of `CommandDefinition.arity`.
+    static let arities: [String: Int] = Dictionary(
+        uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.arity) }
+    ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.arity) }) { $1 }
+
+    private static let keyPositions: [String: KeySpec] = Dictionary(
+        uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.keys.keySpec) }
+    ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.keys) }) { $1 }
+
+    /// Returns the positions of the keys among a command's arguments.
+    package static func keyPositions(
+        of command: [[UInt8]], withPatterns: Bool = false
+    ) -> [Int] {
+        let name = String(decoding: command[0], as: UTF8.self).lowercased()
+        guard let positions = keyPositions[name] else { return [] }
+        return withPatterns
+            ? positions.allWithPatterns(in: command)
+            : positions.all(in: command.count) { command[$0] }
+    }
+
+    private static let writeCommands: Set<String> = Set(
+        AtomicCommand.commands.filter(\.isWrite).map(\.name)
+            + (commands + transactionOnlyCommands).filter(\.isWrite).map(\.name))
+
+    static func mayWrite(_ command: [[UInt8]]) -> Bool {
+        writeCommands.contains(String(decoding: command[0], as: UTF8.self).lowercased())
+    }
+
+    /// Maximum length of a Pub/Sub channel name, in bytes. Longer names cannot be sent between
+    /// nodes.
+    package static let maxChannelLength = 65_535
+
+    /// A pattern that matches the keys of all databases except 0. If there are none, FLUSHDB on
+    /// database 0 can flush the entire store at once.
+    package static let otherDatabasesPattern = "@db*"
+    /// The internal name of FLUSHDB. The leading space keeps it apart from FLUSHDB itself, which is
+    /// not allowed in a transaction or script.
+    package static let internalFlushCommand = " flushdb"
+    package static let onlyDatabaseReply = CommandReply.status("there is no other database")
+    /// The number of keys that FLUSHDB deletes per transaction.
+    private static let flushBatchSize = 2_000
+    package static let moreKeysReply = CommandReply.status("there are more keys")
+
+    /// Returns whether a transaction can contain the command. The name must be in lower case.
+    package static func supports(_ name: String) -> Bool {
+        handlers[name] != nil || AtomicCommand.isKnown(name)
+    }
+
+    /// The commands that run as their own transaction when a client sends them.
+    package static let commands: [MultiKeyCommand] =
+        keyCommands + listCommands + setCommands + sortedSetCommands + streamCommands
+        + geoCommands + hyperLogLogCommands + stringCommands + sortingCommands + bitmapCommands
+        + objectCommands
+
+    /// The commands that need this implementation only inside a transaction or script. Sent on
+    /// their own, they take a different path.
+    private static let transactionOnlyCommands: [MultiKeyCommand] = [
+        perKeyCommand("del"), perKeyCommand("unlink"), perKeyCommand("exists", write: false),
+        perKeyCommand("touch", as: "exists", write: false),
+        MultiKeyCommand("mget", -2, (1, -1, 1), "string", "", write: false) {
+            (transaction, arguments) throws(CommandFailure) in
+            var replies: [CommandReply] = []
+            for key in arguments.rest(1) {
+                let value = try transaction.value(of: key)
+                replies.append(
+                    value?.contentType.isCollection == true
+                        ? .null : value.map { .bytes($0.bytes) } ?? .null)
+            }
+            return .array(replies)
+        },
+        MultiKeyCommand("mset", -3, (1, -1, 2), "string", "") {
+            (transaction, arguments) throws(CommandFailure) in
+            try setAll(&transaction, arguments)
+            return .ok
+        },
+        MultiKeyCommand("keys", 2, (0, 0, 0), "generic", "", write: false) {
+            (transaction, arguments) throws(CommandFailure) in
+            let names = try transaction.keys(matching: try arguments[1])
+            // Prefetch the keys, because a script that lists keys usually deletes them next.
+            if names.count <= 1000 { try transaction.prepare(names) }
+            return .array(names.map { .bytes(transaction.name(of: $0)) })
+        },
+        MultiKeyCommand("scan", -2, (0, 0, 0), "generic", "", write: false, scan),
+        MultiKeyCommand("dbsize", 1, (0, 0, 0), "server", "", write: false) {
+            (transaction, _) throws(CommandFailure) in
+            .integer(Int64(try transaction.keys(matching: [UInt8(ascii: "*")]).count))
+        },
+        MultiKeyCommand("randomkey", 1, (0, 0, 0), "generic", "", write: false) {
+            (transaction, _) throws(CommandFailure) in
+            let names = try transaction.keys(matching: [UInt8(ascii: "*")])
+            let position = Int(
+                transaction.context.now.milliseconds * 1000 + transaction.context.microseconds)
+            return names.isEmpty
+                ? .null : .bytes(transaction.name(of: names[position % names.count]))
+        },
+        MultiKeyCommand(internalFlushCommand, -1, (0, 0, 0), "server", "") {
+            (transaction, arguments) throws(CommandFailure) in
+            let isDefaultDatabase = arguments.count == 1
+            if isDefaultDatabase,
+                try transaction.keys(matching: Array(otherDatabasesPattern.utf8)).isEmpty
+            {
+                return onlyDatabaseReply
+            }
+            let names = try transaction.keys(matching: [UInt8(ascii: "*")])
+            try transaction.prepare(names.prefix(flushBatchSize))
+            for key in names.prefix(flushBatchSize) { try transaction.set(key.bytes, to: nil) }
+            return names.count > flushBatchSize ? moreKeysReply : .ok
+        },
+        MultiKeyCommand("time", 1, (0, 0, 0), "server", "", write: false) {
+            (transaction, _) throws(CommandFailure) in
+            let (seconds, rest) = transaction.context.now.milliseconds
+                .quotientAndRemainder(dividingBy: 1000)
+            return .array([
+                .text(String(seconds)),
+                .text(String(rest * 1000 + transaction.context.microseconds)),
+            ])
+        },
+        MultiKeyCommand("publish", 3, (0, 0, 0), "pubsub", "") {
+            (transaction, arguments) throws(CommandFailure) in
+            let channel = try arguments[1]
+            guard channel.count <= maxChannelLength else {
+                throw CommandFailure(text: "ERR a channel has at most \(maxChannelLength) bytes")
+            }
+            transaction.messages.append((channel, try arguments[2]))
+            return .integer(0)
+        },
+        MultiKeyCommand("ping", -1, (0, 0, 0), "connection", "", write: false) {
+            (_, arguments) throws(CommandFailure) in
+            arguments.count > 1 ? .bytes(try arguments[1]) : .status("PONG")
+        },
+        MultiKeyCommand("echo", 2, (0, 0, 0), "connection", "", write: false) {
+            (_, arguments) throws(CommandFailure) in .bytes(try arguments[1])
+        },
+    ]
+
+    /// Implements SCAN in a transaction. It returns keys in the order of their name hashes, in
+    /// pages of at least 1,000. The cursor is the hash at which to resume, so a script can continue
+    /// the scan in a later call.
+    private static func scan(
+        _ transaction: inout TransactionContext, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandReply {
+        guard let start = NameHashPosition(cursor: try arguments[1]) else {
+            throw CommandFailure(text: "ERR invalid cursor")
+        }
+        var pageSize = 1000
+        var pattern = [UInt8(ascii: "*")]
+        var type: String?
+        var position = 2
+        while position < arguments.count {
+            let value = try arguments[position + 1]
+            switch try arguments.option(position) {
+            case "MATCH": pattern = value
+            case "TYPE": type = String(decoding: value, as: UTF8.self).lowercased()
+            case "COUNT": pageSize = max(pageSize, try arguments.count(position + 1))
+            default: throw .syntax
+            }
+            position += 2
+        }
+        var found: [CommandReply] = []
+        var keys = try transaction.keys(matching: pattern).map {
+            (position: NameHashPosition($0.bytes), key: $0)
+        }
+        .filter { $0.position >= start }
+        keys.sort { $0 < $1 }
+        // Keys with the same hash must be on the same page.
+        let next = keys.dropFirst(pageSize).first { $0.position != keys[pageSize - 1].position }?
+            .position
+        let names = keys.filter { key in next.map { key.position < $0 } ?? true }.map(\.key)
+        if type != nil { try transaction.prepare(names) }
+        for key in names {
+            if let type, try transaction.value(of: key.bytes)?.contentType.redisName != type {
+                continue
+            }
+            found.append(.bytes(transaction.name(of: key)))
+        }
+        return .array([.bytes(next?.encoded ?? [UInt8(ascii: "0")]), .array(found)])
+    }
+
+    private static func perKeyCommand(
+        _ name: String, as operation: String? = nil, write: Bool = true
+    ) -> MultiKeyCommand {
+        MultiKeyCommand(name, -2, (1, -1, 1), "generic", "", write: write) {
+            (transaction, arguments) throws(CommandFailure) in
+            var count: Int64 = 0
+            for key in arguments.rest(1) {
+                var value = try transaction.value(of: key)
+                let reply = AtomicCommand(operation ?? name).apply(to: &value, transaction.context)
+                if case .integer(let number) = reply { count += number }
+                try transaction.set(key, to: value)
+            }
+            return .integer(count)
+        }
+    }
+
+    static func setAll(
+        _ transaction: inout TransactionContext, _ arguments: CommandArguments
+    ) throws(CommandFailure) {
+        try arguments.requirePairs()
+        for index in stride(from: 1, to: arguments.count, by: 2) {
+            try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
+        }
+    }
+}

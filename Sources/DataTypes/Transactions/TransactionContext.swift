@@ -1,0 +1,224 @@
+package import GrepvineDistCore
+
+/// The working copy of the keys that a transaction accesses. Commands read and modify the values
+/// here, and the modified values are written at commit.
+package struct TransactionContext: Sendable {
+    /// Data that must be fetched before the transaction can proceed. The transaction then restarts
+    /// from the beginning.
+    package enum MissingInput: Hashable, Sendable {
+        case keys([Key])
+        /// The names of all keys that match a pattern.
+        case keysMatching([UInt8])
+    }
+
+    package private(set) var values: [Key: StoredValue?]
+    package private(set) var missingInput: MissingInput?
+    /// The Pub/Sub messages to publish after the transaction commits.
+    package var messages: [(channel: [UInt8], payload: [UInt8])] = []
+    /// The command to use for retries of a blocking command, if it differs from the original.
+    package var rewrittenCommand: [[UInt8]]?
+    private let keysByPattern: [[UInt8]: [Key]]
+    /// The database whose keys KEYS and SCAN list.
+    private let database: Int
+    private let isReadOnly: Bool
+    package let context: AtomicCommand.Context
+
+    package init(
+        _ values: [Key: StoredValue?], keysByPattern: [[UInt8]: [Key]] = [:], database: Int = 0,
+        isReadOnly: Bool = false, _ context: AtomicCommand.Context
+    ) {
+        self.values = values
+        self.keysByPattern = keysByPattern
+        self.database = database
+        self.isReadOnly = isReadOnly
+        self.context = context
+    }
+
+    /// Executes one command. Once `missingInput` is set, later commands are skipped.
+    package mutating func perform(_ command: [[UInt8]]) -> CommandReply {
+        guard missingInput == nil else { return Self.missingInputReply }
+        var arguments = command
+        arguments[0] = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
+        let name = String(decoding: arguments[0], as: UTF8.self)
+        do throws(CommandFailure) {
+            guard
+                Self.arities[name].map({ $0 < 0 ? arguments.count >= -$0 : arguments.count == $0 })
+                    ?? true
+            else {
+                throw CommandFailure(text: "ERR wrong number of arguments for '\(name)' command")
+            }
+            if let handler = Self.handlers[name] {
+                return try handler(&self, CommandArguments(arguments))
+            }
+            guard AtomicCommand.isKnown(name) else {
+                throw CommandFailure(
+                    text: "ERR '\(name)' is not allowed in a transaction or script")
+            }
+            guard arguments.count > 1 else { throw .wrongArity }
+            let key = arguments.remove(at: 1)
+            var value = try stored(key)
+            let chunks = loadedChunks(of: value, Key(key))
+            value?.loadedChunks = chunks
+            let reply = AtomicCommand(arguments).apply(inBatchTo: &value, context)
+            if let missingChunks = value?.missingChunks, !missingChunks.isEmpty {
+                missingInput = .keys(
+                    missingChunks.map { ChunkedList.chunkKey(of: $0, in: Key(key)) })
+                return Self.missingInputReply
+            }
+            replace(Key(key), by: value)
+            return reply
+        } catch {
+            if !error.missingChunks.isEmpty {
+                missingInput = .keys(keys(ofChunks: error.missingChunks))
+            }
+            return missingInput == nil ? .error(error.text) : Self.missingInputReply
+        }
+    }
+
+    /// Executes a command for a script, translating key names to and from the selected database.
+    package mutating func performInScript(_ command: [[UInt8]]) -> CommandReply {
+        guard !isReadOnly || !Self.mayWrite(command) else {
+            return .error("ERR Write commands are not allowed from read-only scripts.")
+        }
+        guard database > 0 else { return perform(command) }
+        let positions = Self.keyPositions(of: command, withPatterns: true)
+        let reply = perform(Database.translated(command, at: positions, to: database))
+        return Database.translated(reply, from: database)
+    }
+
+    private static let missingInputReply = CommandReply.error(
+        "ERR the transaction needs data that is not loaded yet")
+
+    /// Returns the value of a key. A collection is parsed, and reassembled first if it is chunked.
+    mutating func value(of key: [UInt8]) throws(CommandFailure) -> StoredValue? {
+        guard var value = try stored(key) else { return nil }
+        if value.contentType.isChunked { return try reassembled(value, of: Key(key)) }
+        if value.parsed == nil, value.contentType.isCollection {
+            value.parse()
+            values[Key(key)] = .some(value)
+        }
+        return value
+    }
+
+    /// Returns the value of a key for a stream command. A chunked stream stays chunked and carries
+    /// the chunks loaded so far.
+    mutating func stream(of key: [UInt8]) throws(CommandFailure) -> StoredValue? {
+        guard var value = try stored(key), value.contentType == .chunkedStream else {
+            return try self.value(of: key)
+        }
+        value.loadedChunks = loadedChunks(of: value, Key(key))
+        return value
+    }
+
+    /// Returns the keys of the chunks that a stream command needs, given only their names.
+    private func keys(ofChunks names: [[UInt8]]) -> [Key] {
+        let missingChunks = Set(names)
+        return values.flatMap { key, value in
+            (value?.chunkNames ?? []).filter { missingChunks.contains($0) }.map {
+                ChunkedList.chunkKey(of: $0, in: key)
+            }
+        }.sorted()
+    }
+
+    /// Returns the value of a key as stored. If the key is not loaded, sets `missingInput` and
+    /// throws.
+    mutating func stored(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
+        guard (1...Key.maxLength).contains(key.count) else {
+            throw CommandFailure(
+                text: "ERR key is \(key.count) bytes, the limit is 1 to \(Key.maxLength) bytes")
+        }
+        if let value = values[Key(key)] { return value }
+        missingInput = .keys([Key(key)])
+        throw CommandFailure(text: "")
+    }
+
+    /// Returns the key's Redis type as a `ContentType.kind`, or nil if the key does not exist.
+    mutating func kind(of key: [UInt8]) throws(CommandFailure) -> UInt8? {
+        try stored(key)?.contentType.kind
+    }
+
+    /// Declares keys that the command will use, so that the missing ones are fetched together.
+    mutating func prepare(_ keys: some Sequence<Key>) throws(CommandFailure) {
+        let missing = keys.filter { values[$0] == nil }
+        guard !missing.isEmpty else { return }
+        missingInput = .keys(missing)
+        throw CommandFailure(text: "")
+    }
+
+    mutating func set(_ key: [UInt8], to value: StoredValue?) throws(CommandFailure) {
+        guard value?.isLarger(than: context.maxValueSize) != true else {
+            throw CommandFailure(
+                text: "ERR the value would exceed the limit of \(context.maxValueSize) bytes"
+                    + " (max-value-size)")
+        }
+        _ = try stored(key)
+        replace(Key(key), by: value)
+    }
+
+    /// Replaces a value. Loaded chunks that it no longer references are deleted in the same
+    /// transaction; other orphan chunks are collected later.
+    private mutating func replace(_ key: Key, by value: StoredValue?) {
+        if values.count > 1, let old = values[key] ?? nil, old.contentType.isChunked {
+            let remaining = Set(value?.chunkNames ?? [])
+            for name in old.chunkNames where !remaining.contains(name) {
+                let chunk = ChunkedList.chunkKey(of: name, in: key)
+                if values[chunk] != nil { values[chunk] = .some(nil) }
+            }
+        }
+        values[key] = .some(value)
+    }
+
+    /// Returns the contents of the collection's loaded chunks, by name.
+    private func loadedChunks(of value: StoredValue?, _ key: Key) -> [[UInt8]: [UInt8]] {
+        var loadedChunks: [[UInt8]: [UInt8]] = [:]
+        // If the collection is the only loaded key, none of its chunks is loaded.
+        guard values.count > 1 else { return loadedChunks }
+        for name in value?.chunkNames ?? [] {
+            guard let chunk = values[ChunkedList.chunkKey(of: name, in: key)] else { continue }
+            loadedChunks[name] = chunk?.bytes ?? []
+        }
+        return loadedChunks
+    }
+
+    /// Returns a chunked collection as one parsed value.
+    private mutating func reassembled(
+        _ value: StoredValue, of key: Key
+    ) throws(CommandFailure) -> StoredValue? {
+        let bytes = value.totalSize
+        guard bytes <= ChunkedList.maxLoadSize else {
+            throw CommandFailure(
+                text: "ERR the command would load \(bytes) bytes of the value, the limit is"
+                    + " \(ChunkedList.maxLoadSize)")
+        }
+        var value = value
+        value.loadedChunks = loadedChunks(of: value, key)
+        guard var reassembled = value.reassembled() else {
+            guard !value.missingChunks.isEmpty else { return nil }
+            missingInput = .keys(value.missingChunks.map { ChunkedList.chunkKey(of: $0, in: key) })
+            throw CommandFailure(text: "")
+        }
+        reassembled.parse()
+        return reassembled
+    }
+
+    /// Returns the keys that match a pattern, taking the transaction's own writes and deletions
+    /// into account.
+    mutating func keys(matching pattern: [UInt8]) throws(CommandFailure) -> [Key] {
+        guard let found = keysByPattern[pattern] else {
+            missingInput = .keysMatching(pattern)
+            throw CommandFailure(text: "")
+        }
+        let known = Set(found)
+        let added = values.filter { key, value in
+            guard let value, !value.contentType.isHidden, !known.contains(key),
+                let name = Database.name(of: key.bytes, in: database)
+            else { return false }
+            return RedisGlob.matches(pattern[...], name[...])
+        }
+        let remaining = found.filter { key in values[key].map { $0 != nil } ?? true }
+        return remaining + added.keys.sorted()
+    }
+
+    /// Returns a key's name as clients see it, without the database prefix.
+    func name(of key: Key) -> [UInt8] { Database.name(of: key.bytes, in: database) ?? key.bytes }
+}

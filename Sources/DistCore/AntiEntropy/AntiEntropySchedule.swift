@@ -1,0 +1,62 @@
+/// Schedules the anti-entropy comparisons between two replicas: soon after a difference, and with
+/// exponential backoff up to ten minutes while they agree (A1).
+package struct AntiEntropySchedule: Hashable, Sendable {
+    /// Bounds of the interval between two comparisons.
+    private let minInterval: Duration
+    private let maxInterval: Duration
+    private var interval: Duration
+    package private(set) var next: Instant
+
+    package static let maxInterval = Duration.seconds(600)
+
+    package init(minInterval: Duration) {
+        self.minInterval = minInterval
+        maxInterval = max(minInterval, Self.maxInterval)
+        interval = minInterval
+        next = .start
+    }
+
+    /// Schedules the next comparison after one that found no difference, and doubles the interval.
+    package mutating func recordInSync(now: Instant, jitter: UInt64) {
+        schedule(now: now, jitter: jitter)
+        interval = min(maxInterval, interval * 2)
+    }
+
+    /// Resets the interval to its minimum after a comparison that found a difference or got no
+    /// reply.
+    package mutating func recordDifference(now: Instant, jitter: UInt64) {
+        interval = minInterval
+        schedule(now: now, jitter: jitter)
+    }
+
+    /// Resets the interval and moves the next comparison to `latest` at the latest.
+    package mutating func expedite(_ latest: Instant) {
+        interval = minInterval
+        next = min(next, latest)
+    }
+
+    /// Applies ±25 % jitter, so that nodes that started together do not compare at the same time.
+    private mutating func schedule(now: Instant, jitter: UInt64) {
+        let span = interval.wholeNanoseconds / 2
+        let shift = span > 0 ? Int64(jitter % UInt64(span)) - span / 2 : 0
+        next = now + interval + .nanoseconds(shift)
+    }
+}
+
+/// Limits a transfer to a number of bytes per second by pausing after each batch in proportion to
+/// its size.
+package struct ByteRateLimiter: Hashable, Sendable {
+    private let bytesPerSecond: Int
+    /// The earliest time at which the next batch may be requested.
+    package private(set) var readyAt: Instant
+
+    package init(bytesPerSecond: Int, now: Instant) {
+        self.bytesPerSecond = max(1, bytesPerSecond)
+        readyAt = now
+    }
+
+    package mutating func spend(_ bytes: Int, now: Instant) {
+        let time = Double(bytes) / Double(bytesPerSecond) * 1e9
+        readyAt = max(readyAt, now) + .nanoseconds(Int64(min(time, 6e10)))
+    }
+}

@@ -1,0 +1,98 @@
+/// One cell of a rateless invertible Bloom lookup table (IBLT): the XOR and count of the entries
+/// mapped to it. Subtracting two replicas' symbols cancels their common entries, and a symbol with
+/// a single entry left reveals that entry.
+package struct CodedSymbol: Hashable, Sendable {
+    /// The XOR of the entries; `checksum` is the XOR of their checksums.
+    package internal(set) var sum: UInt64 = 0
+    package internal(set) var checksum: UInt32 = 0
+    package internal(set) var count: Int64 = 0
+
+    package init(sum: UInt64 = 0, checksum: UInt32 = 0, count: Int64 = 0) {
+        self.sum = sum
+        self.checksum = checksum
+        self.count = count
+    }
+
+    /// Whether all entries have cancelled out.
+    var isEmpty: Bool { sum == 0 && checksum == 0 && count == 0 }
+
+    /// Whether exactly one entry remains, from either replica. A false positive has probability
+    /// 2⁻³²; it yields a non-existent entry, and the next anti-entropy round finds what was missed.
+    var isPure: Bool { (count == 1 || count == -1) && checksum == Self.checksum(sum) }
+
+    mutating func add(_ entry: UInt64, _ sign: Int64) {
+        sum ^= entry
+        checksum ^= Self.checksum(entry)
+        count &+= sign
+    }
+
+    mutating func subtract(_ other: CodedSymbol) {
+        sum ^= other.sum
+        checksum ^= other.checksum
+        count &-= other.count
+    }
+
+    static func checksum(_ entry: UInt64) -> UInt32 {
+        UInt32(
+            truncatingIfNeeded: FastHash.fold(entry ^ 0xe703_7ed1_a0b4_28db, 0x8ebc_6af0_9c88_c6e3))
+    }
+
+    /// The expected count of symbol `index` for a set of `entries` elements. Only the small
+    /// deviation from it is sent.
+    static func expectedCount(_ index: Int, of entries: Int) -> Int64 {
+        Int64(2 * entries / (2 + index))
+    }
+}
+
+extension ByteWriter {
+    /// Encodes consecutive symbols, starting at index `first`, of a set of `entries` elements. Each
+    /// takes 12 bytes plus a varint, usually of one byte.
+    package mutating func write(_ symbols: [CodedSymbol], from first: Int, of entries: Int) {
+        for (index, symbol) in symbols.enumerated() {
+            write(symbol.sum)
+            write(symbol.checksum)
+            write(signed: symbol.count &- CodedSymbol.expectedCount(first + index, of: entries))
+        }
+    }
+
+    /// Writes a zigzag-encoded varint.
+    private mutating func write(signed number: Int64) {
+        var rest = UInt64(bitPattern: (number << 1) ^ (number >> 63))
+        while rest > 0x7f {
+            write(UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        write(UInt8(rest))
+    }
+}
+
+extension ByteReader {
+    /// Decodes `count` symbols, starting at index `first`, of a set of `entries` elements.
+    package mutating func readSymbols(
+        from first: Int, count: Int, of entries: Int
+    ) -> [CodedSymbol]? {
+        guard count >= 0, count <= remaining / 13 else { return nil }
+        var symbols: [CodedSymbol] = []
+        symbols.reserveCapacity(count)
+        for index in first..<first + count {
+            guard let sum = readUInt64(), let checksum = readUInt32(), let deviation = readSigned()
+            else { return nil }
+            let count = CodedSymbol.expectedCount(index, of: entries) &+ deviation
+            symbols.append(CodedSymbol(sum: sum, checksum: checksum, count: count))
+        }
+        return symbols
+    }
+
+    private mutating func readSigned() -> Int64? {
+        var number: UInt64 = 0
+        for shift in stride(from: UInt64(0), through: 63, by: 7) {
+            guard let byte = readUInt8() else { return nil }
+            number |= UInt64(byte & 0x7f) << shift
+            guard byte & 0x80 == 0 else { continue }
+            // Reject non-canonical varints: a trailing zero byte, or bits beyond the 64th.
+            if (byte == 0 && shift > 0) || (shift == 63 && byte > 1) { return nil }
+            return Int64(bitPattern: number >> 1) ^ -Int64(bitPattern: number & 1)
+        }
+        return nil
+    }
+}

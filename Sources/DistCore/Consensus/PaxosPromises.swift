@@ -1,0 +1,206 @@
+/// Paxos acceptor state of one replica: the ballot that it promised for each key in phase 1 (C2).
+/// The replica rejects writes with a version below the ballot until the proposer has written (phase
+/// 2) or a higher ballot takes over, so the value that the proposer read stays current.
+///
+/// A promise never expires while its proposer may still write. If the proposer appears to have
+/// failed (see `overdue`), an owner rewrites the key with its current value, which ends the promise
+/// like any other write. A promise held by a multi-key transaction is an intent: the transaction
+/// may have committed, so its commit record is consulted first (decision 0037).
+package struct PaxosPromises: Sendable {
+    /// The promise on one key.
+    private struct Promise {
+        let key: Key
+        var ballot: Version
+        let grantedAt: Instant
+        /// When the promise was granted or last reported as overdue.
+        var lastReported: Instant
+        /// The transaction that holds the promise as an intent. No higher ballot can preempt it
+        /// while the transaction's outcome is unknown.
+        var transaction: CommitRecord.ID?
+        /// Lower ballots that held the promise earlier. Their proposers may still write if the
+        /// current one does not, so the values that they read must be protected too.
+        var preempted: [Version] = []
+        /// A write arrived that a preempted proposer has not read, so that proposer must not write.
+        var isInvalidated = false
+
+        /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
+        /// more than two.
+        var preemptedAfterTakeover: [Version] { preempted.suffix(15) + [ballot] }
+    }
+
+    /// Limit on open promises, which bounds the table to a few megabytes.
+    private static let maxPromises = 1 << 16
+
+    private var table: [KeyHash: Promise] = [:]
+    /// The highest ballot ever promised, per hash bucket of keys.
+    private var highestBallots: [HybridClock] = []
+
+    private static let bucketCount = 1 << 10
+
+    package init() {}
+
+    package var isEmpty: Bool { table.isEmpty }
+
+    package var count: Int { table.count }
+
+    /// All open promises, ordered by key and then by ascending ballot.
+    package var all: [(key: Key, ballot: Version, transaction: CommitRecord.ID?)] {
+        table.values.sorted { $0.key < $1.key }.flatMap { promise in
+            promise.preempted.map { (promise.key, $0, nil) }
+                + [(promise.key, promise.ballot, promise.transaction)]
+        }
+    }
+
+    /// The ballot promised for the key, if any. Writes with a lower version are rejected.
+    package func ballot(of hash: KeyHash) -> Version? { table[hash]?.ballot }
+
+    /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
+    /// so a promise on another key can make the result false.
+    package func isKnownUnpromised(above version: Version, of hash: KeyHash) -> Bool {
+        highestBallots.isEmpty || highestBallots[Self.bucket(of: hash)] < version.clock
+    }
+
+    private static func bucket(of hash: KeyHash) -> Int {
+        Int(truncatingIfNeeded: hash.bits) & (bucketCount - 1)
+    }
+
+    private mutating func recordHighest(_ ballot: Version, of hash: KeyHash) {
+        if highestBallots.isEmpty {
+            highestBallots = Array(repeating: HybridClock(rawValue: 0), count: Self.bucketCount)
+        }
+        let bucket = Self.bucket(of: hash)
+        highestBallots[bucket] = max(highestBallots[bucket], ballot.clock)
+    }
+
+    /// Handles a Paxos prepare by promising `ballot` for the key. Returns false if a higher ballot
+    /// is already promised, another transaction holds an intent on the key, or the table is full.
+    package mutating func grant(
+        _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID? = nil,
+        now: Instant
+    ) -> Bool {
+        var promise = Promise(
+            key: key, ballot: ballot, grantedAt: now, lastReported: now, transaction: transaction)
+        if let index = table.index(forKey: hash) {
+            guard table.values[index].ballot <= ballot else { return false }
+            if table.values[index].ballot < ballot {
+                guard table.values[index].transaction == nil else { return false }
+                promise.preempted = table.values[index].preemptedAfterTakeover
+                table.values[index] = promise
+                recordHighest(ballot, of: hash)
+            }
+            return true
+        }
+        guard table.count < Self.maxPromises else { return false }
+        table[hash] = promise
+        recordHighest(ballot, of: hash)
+        return true
+    }
+
+    /// Restores a promise persisted by a previous boot. Restore each key's promises oldest first.
+    package mutating func restore(
+        _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID?,
+        now: Instant
+    ) {
+        table[hash] = Promise(
+            key: key, ballot: ballot, grantedAt: now, lastReported: now, transaction: transaction,
+            preempted: table[hash]?.preemptedAfterTakeover ?? [])
+        recordHighest(ballot, of: hash)
+    }
+
+    /// Turns the intents of a transaction that can no longer commit into ordinary promises, which
+    /// are overdue at once.
+    package mutating func clearIntents(of transaction: CommitRecord.ID) {
+        for index in table.values.indices where table.values[index].transaction == transaction {
+            table.values[index].transaction = nil
+            table.values[index].lastReported = .start
+        }
+    }
+
+    /// Whether a transaction took an intent in the partition between the two times and still holds
+    /// it. Such a transaction may have committed writes that the owners do not have yet.
+    package func hasUnresolvedTransaction(
+        _ partition: Partition, after earliest: Instant, before latest: Instant
+    ) -> Bool {
+        !table.isEmpty
+            && table.values.contains {
+                $0.transaction != nil && $0.grantedAt > earliest && $0.grantedAt < latest
+                    && Partition(of: $0.key) == partition
+            }
+    }
+
+    /// The lowest ballot held by a transaction: a lower bound on the versions that open
+    /// transactions may still write.
+    package var lowestTransactionBallot: HybridClock? {
+        table.values.lazy.filter { $0.transaction != nil }.map(\.ballot.clock).min()
+    }
+
+    /// Ends the key's promises for `ballot` and all lower ballots, after that ballot's proposer has
+    /// written.
+    package mutating func end(upTo ballot: Version, of hash: KeyHash) {
+        guard let promise = table[hash] else { return }
+        if promise.ballot <= ballot {
+            remove(hash)
+        } else if !promise.preempted.isEmpty {
+            table[hash]?.preempted.removeAll { $0 <= ballot }
+        }
+    }
+
+    /// Records that a proposer's read repair stored an older write here. If the version is below
+    /// the latest preempted ballot, that ballot's proposer has not read it and is invalidated.
+    package mutating func recordReadRepair(_ version: Version, of hash: KeyHash) {
+        if let earlier = table[hash]?.preempted.last, version < earlier {
+            table[hash]?.isInvalidated = true
+        }
+    }
+
+    /// Releases the promise of a proposer that will never write. The promise returns to the latest
+    /// preempted ballot, if any. If that ballot was invalidated, the promise becomes overdue
+    /// instead, so the key is soon rewritten with its current value.
+    package mutating func release(_ ballot: Version, of hash: KeyHash) {
+        guard let promise = table[hash] else { return }
+        if promise.ballot != ballot {
+            if !promise.preempted.isEmpty { table[hash]?.preempted.removeAll { $0 == ballot } }
+        } else if promise.isInvalidated, !promise.preempted.isEmpty {
+            table[hash]?.lastReported = .start
+        } else if let earlier = promise.preempted.last {
+            table[hash]?.ballot = earlier
+            table[hash]?.preempted.removeLast()
+            table[hash]?.transaction = nil
+        } else {
+            remove(hash)
+        }
+    }
+
+    /// Preempts every promise for a flush, so that no proposer can write a result based on flushed
+    /// data. The promises become overdue, so each key is soon rewritten with its current state.
+    package mutating func preemptAll() {
+        for index in table.values.indices {
+            table.values[index].ballot = table.values[index].ballot.successor(salt: 0)
+            table.values[index].lastReported = .start
+            table.values[index].transaction = nil
+        }
+    }
+
+    private mutating func remove(_ hash: KeyHash) {
+        table[hash] = nil
+        if table.isEmpty, table.capacity > 512 { table = [:] }
+    }
+
+    /// Returns the keys (ascending) and the transactions whose promises were granted or last
+    /// reported at or before `time`. Reporting a promise resets its age.
+    package mutating func overdue(
+        since time: Instant, now: Instant
+    ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
+        var keys: [Key] = []
+        var transactions: Set<CommitRecord.ID> = []
+        for (hash, promise) in table where promise.lastReported <= time {
+            table[hash]?.lastReported = now
+            if let transaction = promise.transaction {
+                transactions.insert(transaction)
+            } else {
+                keys.append(promise.key)
+            }
+        }
+        return (keys.sorted(), transactions.sorted { $0.ballot < $1.ballot })
+    }
+}

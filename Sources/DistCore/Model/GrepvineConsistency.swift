@@ -1,0 +1,30 @@
+/// A consistency level: how many of a key's replicas must reply before a read or write succeeds.
+///
+/// The levels set R and W of the Dynamo paper (DeCandia et al., 2007). With `quorum` for both, the
+/// replica sets of reads and writes overlap, so a read returns the latest successful write or a
+/// newer one.
+public enum GrepvineConsistency: String, Sendable, CaseIterable {
+    /// One replica. This level has the lowest latency, but a read may return a stale value.
+    case one = "ONE"
+    /// A majority of the replicas, such as 2 of 3.
+    case quorum = "QUORUM"
+    /// Every replica. The operation fails if any replica is unavailable.
+    case all = "ALL"
+
+    /// Parses `ONE`, `QUORUM` or `ALL`, ignoring case. Returns nil for any other text.
+    public init?(_ text: some StringProtocol) {
+        guard let level = Self.allCases.first(where: { $0.rawValue == text.uppercased() })
+        else { return nil }
+        self = level
+    }
+
+    /// Returns the number of replies that this level requires from n replicas: 1 for `one` (0 if n
+    /// is 0), ⌊n/2⌋ + 1 for `quorum` and n for `all`.
+    public func repliesNeeded(of owners: Int) -> Int {
+        switch self {
+        case .one: min(1, owners)
+        case .quorum: owners / 2 + 1
+        case .all: owners
+        }
+    }
+}

@@ -1,0 +1,40 @@
+/// A key: a binary-safe string of 1 to 65,535 bytes. A string literal can be used as a key.
+///
+/// As in Redis Cluster, if a key contains a non-empty hash tag, such as `{user1}` in
+/// `{user1}:name`, only the tag is hashed, so keys with the same tag are stored on the same nodes.
+/// The length is checked when the key is used in a request, not when it is created.
+public struct GrepvineKey: Hashable, Sendable {
+    /// The raw bytes of the key.
+    public let bytes: [UInt8]
+
+    /// The maximum length of a key: 65,535 bytes.
+    public static let maxLength = 65_535
+
+    /// Creates a key from raw bytes.
+    public init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+    /// Creates a key from the UTF-8 encoding of `text`.
+    public init(_ text: some StringProtocol) { bytes = Array(text.utf8) }
+}
+
+extension Key {
+    /// Hashes all bytes in one call, which is faster than `Array`'s element-wise hashing.
+    public func hash(into hasher: inout Hasher) {
+        unsafe bytes.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+    }
+}
+
+extension Key: Comparable {
+    /// Orders keys lexicographically by their bytes.
+    public static func < (left: GrepvineKey, right: GrepvineKey) -> Bool {
+        left.bytes.lexicographicallyPrecedes(right.bytes)
+    }
+}
+
+extension Key: ExpressibleByStringLiteral, CustomStringConvertible {
+    /// Creates a key from the UTF-8 encoding of a string literal.
+    public init(stringLiteral text: String) { self.init(text) }
+
+    /// The key decoded as UTF-8, with U+FFFD in place of invalid sequences.
+    public var description: String { String(decoding: bytes, as: UTF8.self) }
+}

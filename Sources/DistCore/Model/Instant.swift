@@ -1,0 +1,91 @@
+/// A point on the process's monotonic clock. Only differences between instants are meaningful.
+package struct Instant: Hashable, Comparable, Sendable {
+    package let nanoseconds: Int64
+
+    package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
+
+    package static let start = Instant(nanoseconds: 0)
+    package static let distantFuture = Instant(nanoseconds: .max)
+
+    package static func < (left: Instant, right: Instant) -> Bool {
+        left.nanoseconds < right.nanoseconds
+    }
+
+    /// Saturates instead of overflowing.
+    package static func + (left: Instant, right: Duration) -> Instant {
+        let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.wholeNanoseconds)
+        return Instant(nanoseconds: overflow ? (right < .zero ? .min : .max) : sum)
+    }
+
+    package static func - (left: Instant, right: Duration) -> Instant { left + (.zero - right) }
+
+    package static func - (left: Instant, right: Instant) -> Duration {
+        Duration(wholeNanoseconds: left.nanoseconds &- right.nanoseconds)
+    }
+}
+
+/// A wall-clock time with millisecond resolution, as used for expiry times. Times that come from
+/// different machines are subject to clock skew.
+public struct GrepvineTime: Hashable, Comparable, Sendable {
+    /// Milliseconds since the Unix epoch (1970-01-01 00:00:00 UTC).
+    public let milliseconds: Int64
+
+    /// Creates a time from milliseconds since the Unix epoch.
+    public init(milliseconds: Int64) { self.milliseconds = milliseconds }
+
+    /// Returns whether `left` is earlier than `right`.
+    public static func < (left: GrepvineTime, right: GrepvineTime) -> Bool {
+        left.milliseconds < right.milliseconds
+    }
+
+    /// Adds a duration, truncated to whole milliseconds. The result saturates instead of
+    /// overflowing.
+    public static func + (left: GrepvineTime, right: Duration) -> GrepvineTime {
+        let (sum, overflow) = left.milliseconds.addingReportingOverflow(right.wholeMilliseconds)
+        return WallTime(milliseconds: overflow ? (right < .zero ? .min : .max) : sum)
+    }
+
+    /// Returns the duration from `right` to `left`, which is negative if `left` is earlier.
+    public static func - (left: GrepvineTime, right: GrepvineTime) -> Duration {
+        .milliseconds(
+            left.milliseconds.subtractingReportingOverflow(right.milliseconds).partialValue)
+    }
+}
+
+/// The time of an event on both clocks: monotonic for timeouts, and wall clock for versions and
+/// expiry.
+package struct EventTime: Hashable, Sendable {
+    package let instant: Instant
+    package let wall: WallTime
+
+    package init(instant: Instant, wall: WallTime) {
+        self.instant = instant
+        self.wall = wall
+    }
+}
+
+extension Duration {
+    /// A faster equivalent of `.nanoseconds(_:)` that needs a single multiplication.
+    package init(wholeNanoseconds: Int64) {
+        self.init(attoseconds: Int128(wholeNanoseconds) &* 1_000_000_000)
+    }
+
+    /// The duration in nanoseconds, truncated towards zero. Saturates at about ±292 years.
+    package var wholeNanoseconds: Int64 {
+        // Durations up to about nine seconds avoid a 128-bit division.
+        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000 }
+        let (seconds, attoseconds) = components
+        let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
+        let (sum, carried) = scaled.addingReportingOverflow(attoseconds / 1_000_000_000)
+        return overflow || carried ? (seconds < 0 ? .min : .max) : sum
+    }
+
+    /// The duration in milliseconds, truncated towards zero.
+    package var wholeMilliseconds: Int64 {
+        if let short = Int64(exactly: self.attoseconds) { return short / 1_000_000_000_000_000 }
+        let (seconds, attoseconds) = components
+        let (scaled, overflow) = seconds.multipliedReportingOverflow(by: 1000)
+        return overflow
+            ? (seconds < 0 ? .min : .max) : scaled &+ attoseconds / 1_000_000_000_000_000
+    }
+}

@@ -1,0 +1,112 @@
+/// Encoding of a record in `RecordLayout`, the format shared by memory, the log and the network.
+extension Record {
+    /// Encodes the record once for all owners. The checksum is left at 0; each owner's log computes
+    /// it.
+    package func encoded() -> [UInt8] {
+        precondition(
+            !key.bytes.isEmpty && key.bytes.count <= Key.maxLength && value.count <= UInt32.max,
+            "cannot encode a record with a \(key.bytes.count)-byte key and a"
+                + " \(value.count)-byte value")
+        let size = RecordLayout.size(
+            keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
+        var record = ByteWriter(capacity: size)
+        record.write(UInt32(0))
+        record.write(UInt32(value.count))
+        record.write(version.clock.rawValue)
+        record.write(version.origin)
+        record.write(UInt16(key.bytes.count))
+        record.write(RecordLayout.flags(Partition(of: key), kind, expires: expiry != nil))
+        record.write(contentType.rawValue)
+        record.write(raw: key.bytes)
+        if let expiry { record.write(Self.encodedExpiry(expiry)) }
+        record.write(raw: value)
+        record.write(UInt8(ascii: "\n"))
+        record.write(zeroes: size - record.bytes.count)
+        return record.bytes
+    }
+
+    /// Encodes an expiry time, clamped to at least 1 ms after the Unix epoch because the format
+    /// requires a positive value.
+    private static func encodedExpiry(_ expiry: WallTime) -> UInt64 {
+        UInt64(bitPattern: max(1, expiry.milliseconds))
+    }
+
+    /// Replaces the version of an encoded record in place, for a retried write (W2). A non-nil
+    /// `expiry` replaces the expiry time, which the record must already have.
+    package static func setVersion(
+        _ record: inout [UInt8], _ version: Version, expiry: WallTime? = nil
+    ) {
+        write(version.clock.rawValue, at: RecordLayout.clock, of: &record)
+        write(version.origin, at: RecordLayout.origin, of: &record)
+        guard let expiry else { return }
+        let flags = UInt16(record[RecordLayout.flags]) | UInt16(record[RecordLayout.flags + 1]) << 8
+        precondition(
+            flags & RecordLayout.expires != 0, "the encoded record has no expiry field")
+        let keyLength =
+            Int(record[RecordLayout.keyLength]) | Int(record[RecordLayout.keyLength + 1]) << 8
+        let expiryOffset = RecordLayout.headerSize + keyLength
+        write(encodedExpiry(expiry), at: expiryOffset, of: &record)
+    }
+
+    private static func write(_ word: UInt64, at offset: Int, of record: inout [UInt8]) {
+        for index in 0..<8 {
+            record[offset + index] = UInt8(truncatingIfNeeded: word >> (index * 8))
+        }
+    }
+}
+
+extension Record {
+    /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
+    /// checksum is not verified, because the enclosing frame has its own.
+    package init?(decoding bytes: RawSpan) {
+        guard bytes.byteCount > RecordLayout.headerSize else { return nil }
+        let valueLength = Int(UInt32(littleEndian: bytes.loadUInt32(RecordLayout.valueLength)))
+        let keyLength = bytes.loadUInt16(RecordLayout.keyLength)
+        let flags = UInt16(bytes.loadUInt16(RecordLayout.flags))
+        let expires = flags & RecordLayout.expires != 0
+        let keyEnd = RecordLayout.headerSize + keyLength
+        let valueStart = keyEnd + (expires ? 8 : 0)
+        let end = valueStart + valueLength
+        guard keyLength > 0,
+            bytes.byteCount
+                == RecordLayout.size(
+                    keyLength: keyLength, valueLength: valueLength, expires: expires),
+            bytes.hasValidTrailer(from: end),
+            RecordLayout.areValidFlags(flags, hasValue: valueLength > 0)
+        else { return nil }
+        let expiry = expires ? Int64(bitPattern: UInt64(littleEndian: bytes.loadUInt64(keyEnd))) : 0
+        let key = bytes.extracting(RecordLayout.headerSize..<keyEnd)
+        guard expires ? expiry > 0 : true,
+            Slot(of: key).partition == RecordLayout.partition(flags)
+        else { return nil }
+        self.init(
+            key: Key(key.array),
+            version: Version(
+                clock: HybridClock(
+                    rawValue: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.clock))),
+                origin: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.origin))),
+            kind: flags & RecordLayout.isTombstone == 0 ? .value : .tombstone,
+            expiry: expires ? WallTime(milliseconds: expiry) : nil,
+            contentType: ContentType(rawValue: bytes[RecordLayout.contentType]),
+            value: bytes.extracting(valueStart..<end).array)
+    }
+}
+
+extension RawSpan {
+    /// Loads a little-endian 16-bit integer.
+    fileprivate func loadUInt16(_ offset: Int) -> Int {
+        Int(self[offset]) | Int(self[offset + 1]) << 8
+    }
+
+    /// Whether the byte at `end` is a newline followed only by zero padding.
+    fileprivate func hasValidTrailer(from end: Int) -> Bool {
+        guard self[end] == UInt8(ascii: "\n") else { return false }
+        for offset in end + 1..<byteCount where self[offset] != 0 { return false }
+        return true
+    }
+
+    /// A copy of the bytes.
+    fileprivate var array: [UInt8] {
+        unsafe withUnsafeBytes { unsafe Array($0) }
+    }
+}

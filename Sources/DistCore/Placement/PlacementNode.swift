@@ -1,0 +1,59 @@
+/// A member reduced to the attributes that replica placement needs. Zones and hosts are numbered in
+/// label order.
+struct PlacementNode {
+    let member: Int
+    let weight: Int
+    let zone: Int
+    /// The host number. Each host is in one zone, and a member without a host label counts as its
+    /// own host.
+    let host: Int
+}
+
+/// The members that are eligible to own partitions, with their zones and hosts.
+struct PlacementNodes {
+    let all: [PlacementNode]
+    /// The number of distinct zones and hosts, followed by the zone and host of each node.
+    let zones: Int
+    let hosts: Int
+    let zoneOfNode: [Int]
+    let hostOfNode: [Int]
+    /// Number of owners per partition.
+    let width: Int
+
+    /// Leaving members are excluded, unless all members are leaving.
+    init(_ members: [Member], replicas: Int) {
+        let staying = members.indices.filter { members[$0].state != .leaving }
+        let eligible = staying.isEmpty ? Array(members.indices) : staying
+        let zoneLabels = Self.sortedDistinct(eligible.map { members[$0].zone })
+        let hostLabels = Self.sortedDistinct(eligible.map { Self.hostLabel(members[$0]) })
+        all = eligible.map { index in
+            let member = members[index]
+            return PlacementNode(
+                member: index, weight: max(1, Int(member.weight)),
+                zone: Self.position(of: member.zone, in: zoneLabels),
+                host: Self.position(of: Self.hostLabel(member), in: hostLabels))
+        }
+        zoneOfNode = all.map(\.zone)
+        hostOfNode = all.map(\.host)
+        zones = zoneLabels.count
+        hosts = hostLabels.count
+        width = min(replicas, eligible.count)
+    }
+
+    /// A label that identifies the member's host: its zone, its host label and, if that is empty,
+    /// its ID. The NUL separator is unambiguous, because labels never contain one.
+    private static func hostLabel(_ member: Member) -> String {
+        let own = member.host.isEmpty ? member.id.description : ""
+        return [member.zone, member.host, own].joined(separator: "\0")
+    }
+
+    private static func sortedDistinct(_ labels: [String]) -> [String] {
+        labels.sorted().reduce(into: []) { distinct, label in
+            if distinct.last != label { distinct.append(label) }
+        }
+    }
+
+    private static func position(of label: String, in labels: [String]) -> Int {
+        labels.firstIndex(of: label) ?? 0
+    }
+}

@@ -1,0 +1,94 @@
+/// Describes why a read or write did not reach its consistency level, and whether it may have been
+/// applied (W4, W5).
+package struct QuorumFailure: Hashable, Sendable {
+    package var code: Failure.Code
+    package var level: Consistency
+    /// Number of replicas that replied successfully. The level requires `needed` of the `owners`
+    /// replicas.
+    package var reached: Int
+    package var needed: Int
+    package var owners: Int
+    /// The replicas that did not reply successfully, in order of preference.
+    package var missing: [NodeID]
+    /// True if the operation was not applied and never will be.
+    package var isDefinite: Bool
+    /// The version of a write that may have been applied. A retry with this version is idempotent.
+    package var version: Version?
+    /// The highest topology epoch with which a replica rejected the request. Fetch that topology
+    /// before retrying (P4).
+    package var epoch: UInt64?
+    /// The replicas in `missing` that were reachable but out of memory or disk space.
+    package var outOfMemory: [NodeID]
+
+    package init(
+        code: Failure.Code, level: Consistency, reached: Int, needed: Int, owners: Int,
+        missing: [NodeID], isDefinite: Bool, version: Version? = nil, epoch: UInt64? = nil,
+        outOfMemory: [NodeID] = []
+    ) {
+        self.outOfMemory = outOfMemory
+        self.code = code
+        self.level = level
+        self.reached = reached
+        self.needed = needed
+        self.owners = owners
+        self.missing = missing
+        self.isDefinite = isDefinite
+        self.version = version
+        self.epoch = epoch
+    }
+
+    /// Returns a failure if too few replicas are live for `level`, otherwise nil. The coordinator
+    /// then fails the request without sending anything (W5).
+    package static func ifUnavailable(
+        owners: [NodeID], level: Consistency, isLive: (NodeID) -> Bool
+    ) -> QuorumFailure? {
+        let missing = owners.filter { !isLive($0) }
+        let needed = level.required(of: owners.count)
+        let live = owners.count - missing.count
+        guard live < needed else { return nil }
+        return QuorumFailure(
+            code: .unavailable, level: level, reached: live, needed: needed, owners: owners.count,
+            missing: missing, isDefinite: true)
+    }
+
+    /// Converts this to the failure that clients see. `name` supplies the display names of the
+    /// missing replicas.
+    package func failure(naming name: (NodeID) -> String = \.short) -> Failure {
+        let cause = cause(naming: name)
+        if code == .stale { return Failure(code, cause) }
+        // Without a version no write was attempted, so there is no outcome to state.
+        if version == nil, isDefinite { return Failure(code, cause, epoch: epoch) }
+        return Failure(
+            code, cause: cause, outcome: isDefinite ? .notApplied : .unknown, version: version,
+            epoch: epoch)
+    }
+
+    private func cause(naming name: (NodeID) -> String) -> String {
+        let others = missing.filter { !outOfMemory.contains($0) }
+        if code == .overloaded, others.isEmpty {
+            guard !outOfMemory.isEmpty else { return "too many requests are pending on this node" }
+            let (nodes, their) = outOfMemory.count == 1 ? ("node", "its") : ("nodes", "their")
+            return
+                "\(nodes) \(Self.list(outOfMemory.map(name))) reached \(their) memory or disk limit"
+                + " (--max-memory)"
+        }
+        let isUnreachable = [.unavailable, .timedOut, .stale, .overloaded].contains(code)
+        let groups = [
+            ("out of memory or disk space", outOfMemory),
+            (isUnreachable ? "unreachable" : "failed", others),
+        ]
+        .filter { !$0.1.isEmpty }.map { "\($0.0): \(Self.list($0.1.map(name)))" }
+        let detail = groups.isEmpty ? "" : " (\(groups.joined(separator: "; ")))"
+        if code == .stale { return "no replica that replied has the requested version" + detail }
+        let progress = code == .unavailable ? "available" : "replied"
+        return "\(level.rawValue) needs \(needed) of \(owners) replicas, \(reached) \(progress)"
+            + detail
+    }
+
+    private static func list(_ names: [String]) -> String { names.joined(separator: ", ") }
+}
+
+extension Consistency {
+    /// Like `repliesNeeded(of:)`, but at least 1, so that zero replies never satisfy a level.
+    package func required(of owners: Int) -> Int { max(1, repliesNeeded(of: owners)) }
+}

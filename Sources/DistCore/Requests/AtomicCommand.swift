@@ -1,0 +1,69 @@
+/// An atomic read-modify-write command on one key: a pure function from the current value to a new
+/// value and a reply. The owners agree on each command by Paxos, so no write can intervene between
+/// its read and its write (C1).
+///
+/// It is represented as a Redis command without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
+package struct AtomicCommand: Hashable, Sendable {
+    /// The lowercase command name, followed by its arguments.
+    package let arguments: [[UInt8]]
+
+    package init(_ arguments: [[UInt8]]) { self.arguments = arguments }
+
+    package init(_ arguments: String...) { self.arguments = arguments.map { Array($0.utf8) } }
+
+    /// A command that rewrites the key unchanged and replies with its value. It releases the Paxos
+    /// promises held for an abandoned command.
+    package static let noOp = AtomicCommand([])
+
+    package var isNoOp: Bool { arguments.isEmpty }
+
+    /// Whether the command can be part of a batch (`init(batching:if:)`).
+    package var isBatchable: Bool {
+        !isScript && !isNoOp && !isCollectionRead && name != "together"
+    }
+
+    /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.
+    package var isScript: Bool { arguments.count > 1 && arguments[0].elementsEqual("eval".utf8) }
+
+    /// The total size of the name and arguments in bytes.
+    package var size: Int { arguments.reduce(0) { $0 + $1.count } }
+
+    package var name: String { arguments.first.map { String(decoding: $0, as: UTF8.self) } ?? "" }
+}
+
+extension AtomicCommand {
+    /// A precondition on the key for executing a batch of commands.
+    package enum Condition {
+        case always
+        /// The key has no value.
+        case isAbsent
+        /// The key still has this version: it has been neither written nor deleted since. `.zero`
+        /// stands for a key with no record.
+        case hasVersion(Version)
+    }
+
+    /// Creates a batch of commands on the same key that execute in order as one atomic step. As
+    /// with MULTI/EXEC, each has its own reply, and a failure does not roll back the others.
+    ///
+    /// - Parameter condition: If it does not hold, nothing is executed and the reply is null.
+    package init(batching commands: [AtomicCommand], if condition: Condition = .always) {
+        let text =
+            switch condition {
+            case .always: ""
+            case .isAbsent: "-"
+            case .hasVersion(let version): version.description
+            }
+        var arguments = [Array("together".utf8), Array(text.utf8)]
+        for command in commands {
+            arguments.append(Array(String(command.arguments.count).utf8))
+            arguments += command.arguments
+        }
+        self.init(arguments)
+    }
+
+    /// Whether this is a batch that executes only if the key still has a given version.
+    package var hasVersionCondition: Bool {
+        name == "together" && arguments.count > 1 && !arguments[1].isEmpty
+            && arguments[1] != [UInt8(ascii: "-")]
+    }
+}

@@ -1,0 +1,49 @@
+/// The reply to an atomic command, modelled on the RESP reply types.
+package indirect enum CommandReply: Hashable, Sendable {
+    /// The simple string `OK`.
+    case ok
+    /// A simple string, such as the reply to TYPE.
+    case status(String)
+    /// No value, or a condition was not met.
+    case null
+    case integer(Int64)
+    case bytes([UInt8])
+    case array([CommandReply])
+    /// A map, as alternating keys and values.
+    case map([CommandReply])
+    /// Sorted set entries, as alternating members and scores.
+    case pairs([CommandReply])
+    /// Alternating stream names and entries: a map in RESP3, an array of pairs in RESP2.
+    case streams([CommandReply])
+    /// An unordered set of elements.
+    case set([CommandReply])
+    case double(Double)
+    /// The command failed and changed nothing. The text starts with an error code such as `ERR`.
+    case error(String)
+
+    /// The nested replies of an aggregate; empty for any other reply.
+    package var elements: [CommandReply] {
+        switch self {
+        case .array(let replies), .map(let replies), .pairs(let replies), .streams(let replies),
+            .set(let replies):
+            replies
+        default: []
+        }
+    }
+
+    /// The total size of the bulk strings and error texts in the reply, in bytes.
+    package var size: Int {
+        switch self {
+        case .ok, .status, .null, .integer, .double: 0
+        case .bytes(let bytes): bytes.count
+        case .array, .map, .pairs, .streams, .set: elements.reduce(0) { $0 + $1.size }
+        case .error(let text): text.utf8.count
+        }
+    }
+
+    package static func text(_ text: String) -> CommandReply { .bytes(Array(text.utf8)) }
+
+    package static func count(_ number: Int) -> CommandReply { .integer(Int64(number)) }
+
+    package static func flag(_ isTrue: Bool) -> CommandReply { .integer(isTrue ? 1 : 0) }
+}

@@ -1,0 +1,15 @@
+/// A node's own report of its health and memory use.
+package struct NodeHealth: Hashable, Sendable {
+    /// A description of the node's most severe problem; nil if it is healthy.
+    package var problem: String?
+    /// Number of keys that have a value.
+    package var keys = 0
+    /// Bytes used by live records and indexes.
+    package var memory = 0
+    /// The limit on `memory` in bytes; nil if there is none.
+    package var memoryLimit: Int?
+    /// Whether the node evicts values at its memory limit. If false, it rejects writes.
+    package var evicts = false
+
+    package init() {}
+}

@@ -1,0 +1,59 @@
+/// Statistics of a search on one node: the work done, and the work that the trigram index saved.
+package struct SearchStats: Hashable, Sendable {
+    package var segments: UInt64 = 0
+    /// Bytes of segments that are covered by a trigram index.
+    package var indexedBytes: UInt64 = 0
+    /// Number of blocks in those indexes.
+    package var blocks: UInt64 = 0
+    /// Number of blocks that the indexes could not rule out.
+    package var candidateBlocks: UInt64 = 0
+    /// Bytes that were scanned, and bytes that an index ruled out.
+    package var scannedBytes: UInt64 = 0
+    package var skippedBytes: UInt64 = 0
+    /// Number of documents examined individually. A scan for a literal skips documents that do not
+    /// contain it.
+    package var documents: UInt64 = 0
+    /// Search time, excluding time spent waiting; 0 if it was not measured.
+    package var nanoseconds: UInt64 = 0
+
+    package init() {}
+
+    /// Number of elements in `fields`.
+    package static let fieldCount = 8
+
+    /// All counters, in wire order.
+    package var fields: [UInt64] {
+        [
+            segments, indexedBytes, blocks, candidateBlocks, scannedBytes, skippedBytes, documents,
+            nanoseconds,
+        ]
+    }
+
+    /// Creates statistics from exactly `fieldCount` counters in wire order.
+    package init(fields: [UInt64]) {
+        precondition(
+            fields.count == Self.fieldCount,
+            "expected \(Self.fieldCount) counters, got \(fields.count)")
+        (segments, indexedBytes) = (fields[0], fields[1])
+        (blocks, candidateBlocks) = (fields[2], fields[3])
+        (scannedBytes, skippedBytes) = (fields[4], fields[5])
+        (documents, nanoseconds) = (fields[6], fields[7])
+    }
+
+    package static func += (left: inout SearchStats, right: SearchStats) {
+        left = SearchStats(fields: zip(left.fields, right.fields).map { $0 &+ $1 })
+    }
+}
+
+/// The search statistics of one named node in a cluster-wide grep.
+package struct NodeSearchStats: Hashable, Sendable {
+    package var node: NodeID
+    package var name: String
+    package var stats: SearchStats
+
+    package init(node: NodeID, name: String, stats: SearchStats) {
+        self.node = node
+        self.name = name
+        self.stats = stats
+    }
+}

@@ -1,0 +1,83 @@
+/// The version of a write: 16 bytes that hold a hybrid logical clock timestamp (Kulkarni et al.,
+/// 2014) and an identifier of the writer.
+///
+/// Versions are totally ordered, and each identifies exactly one value of a key. When replicas
+/// disagree, the higher version wins (last write wins).
+public struct GrepvineVersion: Hashable, Sendable {
+    package let clock: HybridClock
+    /// A hash of the writer's node ID and boot epoch, so it is never reused after a restart that
+    /// lost data.
+    package let origin: UInt64
+
+    package init(clock: HybridClock, origin: UInt64) {
+        self.clock = clock
+        self.origin = origin
+    }
+
+    /// The version of an absent key, which is lower than the version of any write.
+    public static let zero = GrepvineVersion(clock: HybridClock(rawValue: 0), origin: 0)
+
+    /// An upper bound on all versions with a timestamp up to `clock`. No record has this version.
+    package static func upperBound(_ clock: HybridClock) -> Version {
+        Version(clock: clock, origin: .max)
+    }
+
+    package var isUpperBound: Bool { origin == .max }
+
+    /// Returns a version just above this one and below any later timestamp. It is used for changes,
+    /// such as a new expiry, that must not win over a newer value.
+    ///
+    /// - Parameter salt: must differ between concurrent changes of the same record.
+    package func successor(salt: UInt64) -> Version {
+        let (next, overflow) = origin.addingReportingOverflow(2 + (salt >> 33) << 1)
+        return overflow
+            ? Version(clock: HybridClock(rawValue: clock.rawValue + 1), origin: salt | 1)
+            : Version(clock: clock, origin: next | 1)
+    }
+
+    /// Whether the record was derived from the previous one, by an atomic command or an expiry
+    /// change. A write that such a version supersedes cannot be ordered before it, because the
+    /// command did not read that write (C2).
+    package var isReadModifyWrite: Bool { origin & 1 == 1 }
+}
+
+extension Version: Comparable, CustomStringConvertible {
+    /// Orders versions by timestamp and then by writer.
+    public static func < (left: GrepvineVersion, right: GrepvineVersion) -> Bool {
+        left.clock != right.clock ? left.clock < right.clock : left.origin < right.origin
+    }
+
+    /// The timestamp and the writer as 16 hexadecimal digits each, joined by `@`.
+    public var description: String { "\(clock.rawValue.hexadecimal)@\(origin.hexadecimal)" }
+}
+
+extension Version {
+    /// Parses the format of `description`: two groups of 16 hexadecimal digits joined by `@`.
+    /// Returns nil for any other text.
+    public init?(_ text: some StringProtocol) {
+        let halves = text.split(separator: "@", omittingEmptySubsequences: false)
+        guard halves.count == 2, halves.allSatisfy({ $0.utf8.count == 16 && $0.first != "+" }),
+            let clock = UInt64(halves[0], radix: 16), let origin = UInt64(halves[1], radix: 16)
+        else { return nil }
+        self.init(clock: HybridClock(rawValue: clock), origin: origin)
+    }
+}
+
+/// A hybrid logical clock timestamp: 48 bits of milliseconds since the Unix epoch and a 16-bit
+/// logical counter. The counter carries into the milliseconds instead of wrapping.
+package struct HybridClock: RawRepresentable, Hashable, Comparable, Sendable {
+    package let rawValue: UInt64
+
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
+
+    /// The first timestamp of a millisecond. Times before 1970 are clamped to 1970.
+    package init(_ wall: WallTime) {
+        rawValue = UInt64(max(0, min(wall.milliseconds, 1 << 48 - 1))) << 16
+    }
+
+    package var wall: WallTime { WallTime(milliseconds: Int64(rawValue >> 16)) }
+
+    package static func < (left: HybridClock, right: HybridClock) -> Bool {
+        left.rawValue < right.rawValue
+    }
+}

@@ -1,0 +1,88 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Reports that `owner` has missed writes in the given partitions. A coordinator sends it to that
+/// owner and, for partitions that the coordinator does not own, to the other owners.
+struct BehindMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.behind
+
+    var owner: NodeID
+    var partitions: PartitionSet
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 144)
+        body.write(owner.high)
+        body.write(owner.low)
+        partitions.write(to: &body)
+        return body.bytes
+    }
+
+    init(_ owner: NodeID, _ partitions: PartitionSet) {
+        self.owner = owner
+        self.partitions = partitions
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard body.count == 144, let high = reader.readUInt64(), let low = reader.readUInt64(),
+            let partitions = PartitionSet(reading: &reader)
+        else { return nil }
+        self.init(NodeID(high: high, low: low), partitions)
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.antiEntropy.handleBehind(self, &node.context, &node.replica)
+    }
+}
+
+/// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair
+/// it, so it notifies the other owners (H1).
+extension AntiEntropy {
+    /// Sends the entries of `unreportedLag` to the other owners of each partition. Entries that
+    /// could not be sent to any owner are kept for the next call.
+    mutating func reportLaggingOwners(_ context: inout NodeContext) {
+        for lagging in unreportedLag.keys.sorted() {
+            var recipients: [NodeID: PartitionSet] = [:]
+            for partition in unreportedLag[lagging]?.elements ?? [] {
+                let owners = context.topology?.owners(of: partition) ?? []
+                guard owners.contains(lagging) else {
+                    unreportedLag[lagging]?.remove(partition)
+                    continue
+                }
+                for owner in owners where owner != lagging {
+                    recipients[owner, default: PartitionSet()].insert(partition)
+                }
+            }
+            for owner in recipients.keys.sorted() {
+                guard let partitions = recipients[owner] else { continue }
+                if context.send(BehindMessage(lagging, partitions), 0, to: owner) {
+                    unreportedLag[lagging]?.subtract(partitions)
+                }
+            }
+            if unreportedLag[lagging]?.isEmpty == true { unreportedLag[lagging] = nil }
+        }
+    }
+
+    /// Triggers comparisons, with exponential backoff, while this replica may have missed writes.
+    mutating func catchUp(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard replica.partitions.takeDueComparison(now: context.now.instant) else { return }
+        compareNow(&context)
+    }
+
+    mutating func handleBehind(
+        _ message: BehindMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard message.owner != context.id else {
+            for partition in message.partitions.elements where context.isOwner(of: partition) {
+                replica.markBehind(partition, context)
+            }
+            return replica.partitions.compareSoon()
+        }
+        for partition in message.partitions.elements
+        where context.isOwner(of: partition)
+            && context.topology?.isOwner(message.owner, of: partition) == true
+        {
+            markDirty(partition, at: message.owner, &context)
+        }
+    }
+}

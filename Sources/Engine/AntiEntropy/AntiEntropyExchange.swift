@@ -1,0 +1,105 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Identifies an anti-entropy exchange by the peer and the request ID that the initiator chose.
+struct ExchangeID: Hashable, Comparable {
+    let peer: NodeID
+    let number: UInt64
+
+    static func < (left: Self, right: Self) -> Bool {
+        left.peer != right.peer ? left.peer < right.peer : left.number < right.number
+    }
+}
+
+/// The initiator's state of an exchange, in which two owners find and transfer the records that
+/// each of them lacks.
+struct AntiEntropyExchange {
+    let partitions: [Partition]
+    /// Only records with timestamps up to this limit are compared.
+    let limit: HybridClock
+    /// Decodes the peer's sketch; nil once the set difference is known.
+    var decoder: SketchDecoder?
+    /// The transfers still in progress: this node's fetch from the peer, and the peer's fetch of
+    /// the offered entries.
+    var isFetching = false
+    var isOffering = false
+    /// The combined result of both transfers so far.
+    var result = FetchResult.unchanged
+    /// Whether the peer may hold state for this exchange, and so must be notified when it ends.
+    var peerMayHaveState = true
+    var deadline: Instant
+}
+
+/// The local entries of an exchange's partitions as of the start of the exchange. The peer's
+/// requests for coded symbols and for records are served from this snapshot.
+struct ExchangeSnapshot {
+    let salt: UInt64
+    let partitions: PartitionSet
+    /// Sorted by entry ID.
+    let entries: [AntiEntropyEntry]
+    private var sketch: SketchEncoder?
+    /// Number of coded symbols sent so far.
+    private(set) var sentSymbols = 0
+    /// The entries that the peer has requested and not yet received, newest last.
+    private var requested: [AntiEntropyEntry] = []
+    var deadline: Instant
+
+    init(
+        salt: UInt64, partitions: PartitionSet, entries: [AntiEntropyEntry], deadline: Instant
+    ) {
+        self.salt = salt
+        self.partitions = partitions
+        self.entries = entries
+        self.deadline = deadline
+    }
+
+    /// Returns the coded symbols with indexes in `first..<count`.
+    mutating func symbols(from first: Int, to count: Int) -> [CodedSymbol] {
+        if sketch == nil { sketch = SketchEncoder(entries.map(\.name)) }
+        sketch?.extend(to: count)
+        sentSymbols = max(sentSymbols, count)
+        return sketch.map { Array($0.symbols[first..<count]) } ?? []
+    }
+
+    /// Sets the entries that the peer has requested. Unknown IDs are ignored.
+    mutating func setRequested(_ entryIDs: [UInt64]) {
+        sketch = nil
+        requested = entryIDs.compactMap { entry(withID: $0) }
+        requested.sort { left, right in
+            left.clock != right.clock ? left.clock < right.clock : left.name < right.name
+        }
+    }
+
+    mutating func popRequested() -> AntiEntropyEntry? { requested.popLast() }
+
+    /// The next requested entries, roughly one page of them, for prefetching.
+    var upcomingRequested: ArraySlice<AntiEntropyEntry> { requested.suffix(256) }
+
+    /// Puts back an entry that did not fit into the current page.
+    mutating func requeue(_ entry: AntiEntropyEntry) { requested.append(entry) }
+
+    var hasRequested: Bool { !requested.isEmpty }
+
+    func entry(withID id: UInt64) -> AntiEntropyEntry? {
+        var (low, high) = (0, entries.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if entries[middle].name < id { low = middle + 1 } else { high = middle }
+        }
+        return low < entries.count && entries[low].name == id ? entries[low] : nil
+    }
+}
+
+/// A paged transfer of records from a peer. The next page is requested once the previous one is
+/// merged and the bandwidth limit allows it.
+struct RecordFetch {
+    /// The entries that have not been requested yet.
+    var entryIDs: [UInt64]
+    let partitions: PartitionSet
+    /// Whether the next request names a new batch of entries, and whether it is waiting for the
+    /// rate limiter.
+    var startsNewBatch = true
+    var isRateLimited = false
+    var result = FetchResult.unchanged
+    var deadline: Instant
+}

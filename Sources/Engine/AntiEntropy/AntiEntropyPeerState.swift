@@ -1,0 +1,72 @@
+import GrepvineDistCore
+
+/// The anti-entropy state for one peer: the comparison schedule and the progress of the current
+/// round (A1, A2).
+struct AntiEntropyPeerState {
+    /// The stages of a round: compare, recheck the partitions that differed, then reconcile.
+    enum Stage: Equatable {
+        case idle
+        /// Waiting for the reply to the comparison request with this ID.
+        case comparing(UInt64)
+        /// These partitions differed once, and will be compared again after writes in flight have
+        /// arrived.
+        case awaitingRecheck([Partition])
+        case rechecking(UInt64, [Partition])
+        /// These partitions differed twice and are queued for an exchange.
+        case reconciling([Partition])
+    }
+
+    var stage = Stage.idle
+    /// When the current stage ends: the time of the next comparison, the recheck, or the request's
+    /// timeout.
+    var deadline: Instant
+    var schedule: AntiEntropySchedule
+    /// The current comparison: its salt, when its last request was sent, and the partitions whose
+    /// leaves that request carried.
+    var salt: UInt64 = 0
+    var requestSentAt = Instant.start
+    var requestedPartitions: [Partition] = []
+    /// The number of exchanges running in this round, and the combined result of the finished ones.
+    var runningExchanges = 0
+    var result = FetchResult.unchanged
+    /// The number of differences last found by an exchange or estimated by a comparison, and the
+    /// number of partitions that it covers.
+    private(set) var lastEstimate = (differences: 1, partitions: 1)
+    /// Partitions suspected to differ. They trigger an immediate comparison and are reconciled
+    /// first.
+    var dirty = PartitionSet()
+    /// Partitions that still differed at their last recheck.
+    var differing = PartitionSet()
+    /// When each partition was last seen to match on both nodes; nil if never.
+    private(set) var inSyncAt = [Instant?](repeating: nil, count: Partition.count)
+    /// For each partition, a time such that both nodes are known to have everything that either had
+    /// then; nil if there is none. Unlike `inSyncAt`, this ignores comparisons initiated by the
+    /// peer, whose request may have been sent long before it arrived.
+    private(set) var verifiedAt = [Instant?](repeating: nil, count: Partition.count)
+
+    mutating func recordDifferences(_ count: Int, in partitions: Int) {
+        lastEstimate = (count, max(1, partitions))
+    }
+
+    /// Estimates the differences in `partitions` partitions from `lastEstimate`, with at least one
+    /// per partition, since each is known to differ.
+    func expectedDifferences(in partitions: Int) -> Int {
+        max(
+            partitions,
+            partitions * min(lastEstimate.differences, 1 << 24) / lastEstimate.partitions)
+    }
+
+    /// Records that a comparison found the partition in sync.
+    mutating func record(inSync partition: Partition, now: Instant) {
+        inSyncAt[Int(partition.number)] = now
+        differing.remove(partition)
+        dirty.remove(partition)
+    }
+
+    /// Records that a comparison initiated by this node found the partition in sync as of
+    /// `requestSentAt`.
+    mutating func record(verified partition: Partition, now: Instant) {
+        record(inSync: partition, now: now)
+        verifiedAt[Int(partition.number)] = requestSentAt
+    }
+}

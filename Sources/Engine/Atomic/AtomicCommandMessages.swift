@@ -1,0 +1,107 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// `forward`: carries an atomic command to the proposer for its key.
+struct ForwardMessage: DecodedMessage {
+    static let kind = PeerMessageKind.forward
+
+    var command: AtomicCommand
+    var key: Key
+
+    init(_ command: AtomicCommand, on key: Key) { (self.command, self.key) = (command, key) }
+
+    func encoded() -> [UInt8] { Request.atomic(key, command).encoded() }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard case .atomic(let key, let command)? = try? Request(decoding: body) else {
+            return nil
+        }
+        self.init(command, on: key)
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.atomicCommands.handleForward(
+            command, on: key, envelope.header, from: envelope.sender, &node.context, &node.replica
+        )
+    }
+}
+
+/// `forwardReply`: the proposer's response to a forwarded command, to be relayed to the client.
+struct ForwardReplyMessage: DecodedMessage {
+    static let kind = PeerMessageKind.forwardReply
+
+    var response: Response
+
+    init(_ response: Response) { self.response = response }
+
+    /// Encodes the response, or a `tooLarge` failure if the response does not fit in a frame.
+    func encoded() -> [UInt8] {
+        let body = response.encoded()
+        guard body.count > FrameHeader.maxFrameSize - FrameHeader.size else { return body }
+        let text = "reply is \(body.count) bytes, which exceeds the frame size limit"
+        return Response.failure(Failure(.tooLarge, cause: text, outcome: .unknown)).encoded()
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard let response = try? Response(decoding: body) else { return nil }
+        self.response = response
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.atomicCommands.handleForwardReply(
+            response, of: envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+extension PromiseMessage: PeerMessage {
+    static let kind = PeerMessageKind.prepare
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        guard let (promise, key) = decode(body) else { return false }
+        if node.replica.handlePrepare(
+            promise, on: key, Slot(of: key.bytes).partition, &node.context)
+        {
+            let reply = node.replica.replicaRead(key, wantsValue: promise.wantsValue, &node.context)
+            _ = node.context.send(.readReply, envelope.request, reply.body, to: envelope.sender)
+        } else {
+            _ = node.context.send(PrepareRejectedMessage(), envelope.request, to: envelope.sender)
+        }
+        return true
+    }
+}
+
+/// `prepareRejected`: the replica rejects a Paxos prepare, because it has promised the key to
+/// another command.
+struct PrepareRejectedMessage: EmptyMessage {
+    static let kind = PeerMessageKind.prepareRejected
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.reads.fail(
+            .refused(.conflict), of: envelope.request, from: envelope.sender, &node.context,
+            &node.replica)
+    }
+}
+
+/// `promiseRelease`: releases a promise on a replica, because the command will not write. The body
+/// is encoded like that of `prepare`.
+struct PromiseReleaseMessage: DecodedMessage {
+    static let kind = PeerMessageKind.promiseRelease
+
+    var ballot: Version
+    var key: Key
+
+    init(_ ballot: Version, on key: Key) { (self.ballot, self.key) = (ballot, key) }
+
+    func encoded() -> [UInt8] { PromiseMessage(ballot).encoded(key: key.bytes) }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard let (promise, key) = PromiseMessage.decode(body) else { return nil }
+        self.init(promise.ballot, on: Key(Array(key)))
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.replica.releasePromise(ballot, on: key, Partition(of: key))
+    }
+}

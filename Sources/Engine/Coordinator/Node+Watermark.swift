@@ -1,0 +1,22 @@
+import GrepvineDistCore
+
+extension Node {
+    /// The timestamp below which this node has no write in flight. The purge horizon never passes
+    /// it (T1).
+    ///
+    /// Every earlier write from this node has reached all of its replicas, or has been abandoned
+    /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject hints below
+    /// the purge horizon, and reconcile any that one of them accepted.
+    var watermark: HybridClock {
+        var lowest = max(context.clock.latest, HybridClock(context.now.wall))
+        let oldest = writes.fastPath.oldest.map { writes.fastPath[$0].version.clock }
+        let timestamps = [
+            oldest, writes.generalPath.lowestTimestamp, atomicCommands.lowestBallot,
+            replica.promises.lowestTransactionBallot,
+        ]
+        for timestamp in timestamps.compactMap({ $0 }) {
+            lowest = min(lowest, HybridClock(rawValue: max(1, timestamp.rawValue) - 1))
+        }
+        return lowest
+    }
+}

@@ -1,0 +1,95 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// State of a read on the general path that is waiting for replicas.
+struct PendingRead {
+    /// The reason for a read, which determines how its outcome is handled.
+    enum Purpose {
+        /// A client's GET, and any identical GETs pipelined directly after it, which share the
+        /// reply.
+        case get(RequestID, [RequestID])
+        /// A delete. It writes a tombstone after the read, and reports whether the key had a value.
+        case delete(RequestID, Consistency, retrying: Version?)
+        /// A change of expiry, which rewrites the value that was read.
+        case expire(ExpiryChange)
+        /// A SET that reads first, to preserve the key's expiry or to choose a version above the
+        /// stored one.
+        case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
+        /// The read of a Paxos round of atomic commands on the key.
+        case atomic
+        /// A transaction's read. With a commit record ID, it places an intent that excludes other
+        /// writers until the transaction is resolved.
+        case transaction(UInt64, CommitRecord.ID?)
+        /// A read that repairs the write of a failed proposer onto a majority, during outcome
+        /// recovery.
+        case outcomeRecovery(UInt64)
+        /// The read of a chunk that a command needs, given by the collection's key and the chunk's
+        /// name.
+        case chunk(Key, [UInt8])
+        /// A read that determines the outcome of a write for which a replica has reported a newer
+        /// version.
+        case writeConflict(UInt64)
+    }
+
+    let key: Key
+    let partition: Partition
+    var coordinator: ReadCoordinator
+    /// If set, the read is a Paxos prepare: replicas that reply promise to accept no lower version
+    /// (C2).
+    let ballot: Version?
+    let purpose: Purpose
+    let deadline: Instant
+    /// When the first requests were sent, for latency samples. Nil after a retransmission or hedge,
+    /// which makes samples ambiguous.
+    var startedAt: Instant?
+    /// Requests to replicas that have no reply yet.
+    var outstanding: [ReadCoordinator.ReplicaRequest] = []
+    var hasReplied = false
+    /// Size in bytes of the values received so far, plus an estimate for a value that is expected
+    /// from another node.
+    var bytes = 0
+}
+
+/// A request to change a key's expiry. The value is read and then rewritten with a version
+/// immediately above the one read, so that any new value or delete wins over it.
+struct ExpiryChange {
+    let request: RequestID
+    let expiration: Expiration
+    let level: Consistency
+}
+
+/// The content of a write before it is assigned a version.
+struct Mutation {
+    var key: Key
+    var kind = RecordKind.value
+    var expiry: WallTime?
+    /// A relative expiry, which overrides `expiry`. It counts from the version's timestamp, so that
+    /// every retry under that version produces an identical record (V2).
+    var ttl: Duration?
+    var contentType = ContentType.bytes
+    var value: [UInt8] = []
+    var versionChoice = VersionChoice.now
+
+    /// How the version of a write is chosen.
+    enum VersionChoice: Hashable {
+        /// A new version from this node's clock.
+        case now
+        /// A new version from this node's clock, which should exceed the given result of a quorum
+        /// read.
+        case above(Version)
+        /// The version immediately above the given result of a quorum read, for rewriting the same
+        /// value.
+        case successorOf(Version)
+        /// The version of an earlier attempt that may have been applied (W4).
+        case reusing(Version)
+    }
+}
+
+extension PendingRead {
+    /// The Paxos prepare message for this read; nil if the read has no ballot.
+    var promise: PromiseMessage? {
+        var transaction: CommitRecord.ID?
+        if case .transaction(_, let id) = purpose { transaction = id }
+        return ballot.map { PromiseMessage($0, for: transaction) }
+    }
+}

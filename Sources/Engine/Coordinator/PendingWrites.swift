@@ -1,0 +1,128 @@
+import GrepvineDistCore
+
+/// State of a write on the general path. It remains after the client's reply, while
+/// acknowledgements from the remaining replicas are expected.
+struct PendingWrite {
+    /// The reason for a write, which determines how its outcome is handled.
+    enum Purpose {
+        case client(RequestID, existed: Bool)
+        /// A client's retry under the version of an earlier attempt that may have been applied
+        /// (W4).
+        case retry(RequestID, existed: Bool)
+        case readRepair(ReadRepair)
+        /// The accept phase of a Paxos round of atomic commands on the key.
+        case atomic(Key)
+        /// A new chunk, which must be stored before its collection references it. Carries the
+        /// collection's key and the round's ballot.
+        case chunk(Key, Version)
+        /// The write of one of a transaction's keys, or of its commit record.
+        case transaction(UInt64)
+        /// A write that completes a committed transaction on behalf of its failed coordinator.
+        case transactionRecovery(CommitRecord.ID)
+        /// The deletion of an obsolete commit record or chunk. The outcome is ignored.
+        case cleanup
+    }
+
+    var coordinator: WriteCoordinator
+    /// The record in its storage encoding, with the version of the current attempt.
+    var record: [UInt8]
+    let partition: Partition
+    /// The relative expiry, if one was requested. It counts from the version's timestamp.
+    var ttl: Duration?
+    let purpose: Purpose
+    let deadline: Instant
+    /// When the attempt was sent, for latency samples; nil after a retransmission.
+    var startedAt: Instant?
+    var hasReplied = false
+    /// Whether the version was assigned when the write began. False for read repairs and expiry
+    /// changes, whose timestamps are old.
+    var hasFreshVersion = true
+    /// The ballot of the command that issued the write. Promises made for this ballot do not block
+    /// the write (C2).
+    var ballot: Version?
+    /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
+    var isResendScheduled = false
+    /// Whether a quorum read is in flight to determine the write's outcome.
+    var isReadingOutcome = false
+    /// The encoded replies to the forwarded commands that produced the record, for the replicas'
+    /// `ReplyCache` (C6).
+    var forwardedReplies: [UInt8] = []
+}
+
+extension PendingWrite {
+    /// Whether the write is a read repair, which copies an existing record to a stale replica.
+    var isRepair: Bool { if case .readRepair = purpose { true } else { false } }
+
+    fileprivate var awaitedBytes: Int { hasReplied ? 0 : record.count }
+}
+
+extension Dictionary {
+    /// Frees the storage left by a load spike, once the dictionary is empty.
+    mutating func releaseSpareCapacity() {
+        if isEmpty, capacity > 512 { self = [:] }
+    }
+}
+
+/// The general-path writes in flight, by attempt ID. Their number and total size are bounded (W6).
+struct PendingWrites {
+    private var table: [UInt64: PendingWrite] = [:]
+    private(set) var bytes = 0
+    /// Total size in bytes of the writes whose outcome has not been reported yet.
+    private(set) var awaitedBytes = 0
+
+    var count: Int { table.count }
+
+    func hasCapacity(for record: Int, _ limits: NodeLimits) -> Bool {
+        table.count < limits.maxPendingOperations && bytes + record <= limits.maxPendingBytes
+    }
+
+    mutating func releaseSpareCapacity() { table.releaseSpareCapacity() }
+
+    /// Whether more than half of the count limit or the byte limit is in use.
+    func isHalfFull(_ limits: NodeLimits) -> Bool {
+        table.count > limits.maxPendingOperations / 2 || bytes > limits.maxPendingBytes / 2
+    }
+
+    subscript(id: UInt64) -> PendingWrite? { table[id] }
+
+    mutating func insert(_ write: PendingWrite, _ id: UInt64) {
+        bytes += write.record.count
+        awaitedBytes += write.awaitedBytes
+        table[id] = write
+    }
+
+    mutating func remove(_ id: UInt64) -> PendingWrite? {
+        guard let write = table.removeValue(forKey: id) else { return nil }
+        bytes -= write.record.count
+        awaitedBytes -= write.awaitedBytes
+        return write
+    }
+
+    /// Mutates one write in place. Returns nil if the ID is unknown.
+    mutating func update<Result>(
+        _ id: UInt64, _ change: (inout PendingWrite) -> Result
+    ) -> Result? {
+        guard let index = table.index(forKey: id) else { return nil }
+        awaitedBytes -= table.values[index].awaitedBytes
+        defer { awaitedBytes += table.values[index].awaitedBytes }
+        return change(&table.values[index])
+    }
+
+    /// The lowest timestamp of a new write that a replica may still lack. Read repairs and expiry
+    /// changes are excluded: they carry old timestamps, and below the purge horizon they are
+    /// rejected or retried above it.
+    var lowestTimestamp: HybridClock? {
+        var lowest: HybridClock?
+        for write in table.values where write.hasFreshVersion {
+            let timestamp = write.coordinator.version.clock
+            lowest = min(lowest ?? timestamp, timestamp)
+        }
+        return lowest
+    }
+
+    /// Whether the outcome of any write has not been reported yet.
+    var hasWaitingClients: Bool { table.values.contains { !$0.hasReplied } }
+
+    /// The attempt IDs in ascending order, so that effects do not depend on hash order.
+    var ids: [UInt64] { table.keys.sorted() }
+}

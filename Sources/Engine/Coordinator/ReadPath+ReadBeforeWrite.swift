@@ -1,0 +1,63 @@
+import GrepvineDistCore
+
+/// The write step of requests that read the key first: deletes and expiry changes.
+extension ReadPath {
+    /// Writes a tombstone, even if the read found no value. An earlier write that timed out may
+    /// still be in flight, or be stored on a replica that was not read, and must not appear after
+    /// the delete.
+    mutating func delete(
+        _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, level: Consistency,
+        retrying: Version?, _ id: RequestID, _ context: inout NodeContext
+    ) {
+        var existed = false
+        if case .value = outcome { existed = true }
+        let mutation = Mutation(
+            key: read.key, kind: .tombstone,
+            versionChoice: retrying.map(Mutation.VersionChoice.reusing)
+                ?? versionChoice(after: read, context))
+        context.events.append(
+            .mutate(
+                mutation, level: level,
+                retrying == nil ? .client(id, existed: existed) : .retry(id, existed: existed),
+                deadline: read.deadline))
+    }
+
+    /// Chooses the version for a write that follows `read`: above the highest version that a quorum
+    /// returned. A read at ONE has no quorum, so the write then relies on the clock.
+    func versionChoice(after read: PendingRead, _ context: borrowing NodeContext)
+        -> Mutation.VersionChoice
+    {
+        read.coordinator.level == .one ? .now : .above(read.coordinator.highestVersion)
+    }
+
+    /// Rewrites the value with another expiry, directly above the version that was read.
+    mutating func expire(
+        _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ change: ExpiryChange,
+        _ context: inout NodeContext
+    ) {
+        guard case .value(let record) = outcome else {
+            let owners = read.coordinator.owners.count
+            let receipt = WriteReceipt(version: .zero, acks: owners, owners: owners, existed: false)
+            return context.reply(.written(receipt), to: change.request)
+        }
+        if change.expiration == .never, record.expiry == nil {
+            let owners = read.coordinator.owners.count
+            return context.reply(
+                .written(WriteReceipt(version: .zero, acks: owners, owners: owners)),
+                to: change.request)
+        }
+        var mutation = Mutation(
+            key: read.key, contentType: record.contentType, value: record.value,
+            versionChoice: .successorOf(record.version))
+        switch change.expiration {
+        case .never: break
+        case .keep: mutation.expiry = record.expiry
+        case .at(let time): mutation.expiry = time
+        case .after(let time): mutation.ttl = time
+        }
+        context.events.append(
+            .mutate(
+                mutation, level: change.level, .client(change.request, existed: true),
+                deadline: read.deadline))
+    }
+}

@@ -1,0 +1,88 @@
+import GrepvineDistCore
+
+/// Identifies a read repair in flight: a record, identified by its version (V2), and the stale
+/// replica that it is sent to.
+struct ReadRepair: Hashable {
+    let version: Version
+    let owner: NodeID
+    /// The ballot of the command whose read found the record. It lets the repair pass the replica's
+    /// promise, which blocks all other writes.
+    var ballot: Version?
+}
+
+/// Read repair: sends the newest record to the replicas that a read found to be stale (R2).
+/// Concurrent reads that find the same stale replica share one write.
+extension ReadPath {
+    /// Repairs stale members of the read quorum. The read's reply waits for these writes.
+    mutating func repairBeforeReply(
+        _ reply: ReplicaReadReply, to owners: [NodeID], for id: UInt64, _ context: inout NodeContext
+    ) {
+        guard let key = generalPath[id]?.key, let record = reply.record(of: key) else { return }
+        for owner in owners { repair(owner, with: record, for: id, &context) }
+    }
+
+    /// Repairs, in the background, the stale replicas that the read did not need for its quorum.
+    mutating func repair(_ read: PendingRead, _ context: inout NodeContext) {
+        guard let (reply, owners) = read.coordinator.backgroundRepairs,
+            let record = reply.record(of: read.key)
+        else { return }
+        for owner in owners { repair(owner, with: record, for: nil, &context) }
+    }
+
+    /// Sends a record to one stale replica, unless that repair is already in flight. The record
+    /// keeps its version, so it never overwrites a newer one.
+    private mutating func repair(
+        _ owner: NodeID, with record: Record, for read: UInt64?, _ context: inout NodeContext
+    ) {
+        let ballot = read.flatMap { generalPath[$0]?.ballot }
+        let repair = ReadRepair(version: record.version, owner: owner, ballot: ballot)
+        let isInFlight = repairs[repair] != nil
+        repairs[repair, default: []] += read.map { [$0] } ?? []
+        guard !isInFlight else { return }
+        context.events.append(
+            .write(
+                PendingWrite(
+                    coordinator: WriteCoordinator(
+                        owners: [owner], level: .all, version: record.version,
+                        versionSource: .existing),
+                    record: record.encoded(), partition: Partition(of: record.key),
+                    purpose: .readRepair(repair),
+                    deadline: context.now.instant + context.timeouts.operation,
+                    startedAt: context.now.instant,
+                    hasFreshVersion: false, ballot: ballot)))
+    }
+
+    /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
+    mutating func handleRepairOutcome(
+        _ repair: ReadRepair, _ partition: Partition, with outcome: WriteCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let readers = repairs.removeValue(forKey: repair) ?? []
+        let result: ReadCoordinator.RepairResult
+        switch outcome {
+        case .written:
+            context.metrics.readRepairs += 1
+            result = .held
+        // A replica with a newer version needs no repair. An upper-bound version stands for old
+        // records that were evicted or purged, not for a concurrent write, so the repair counts as
+        // successful.
+        case .conflict(let newer, _): result = newer.isUpperBound ? .held : .superseded(newer)
+        case .failed(let quorumFailure) where quorumFailure.code == .conflict: result = .promised
+        case .failed:
+            result = .failed
+            context.markDirty(partition, at: repair.owner)
+        }
+        for reader in readers { resumeAfterRepair(reader, repair, result, &context, &replica) }
+    }
+
+    private mutating func resumeAfterRepair(
+        _ id: UInt64, _ repair: ReadRepair, _ result: ReadCoordinator.RepairResult,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let deadline = generalPath[id]?.deadline else { return }
+        guard context.now.instant < deadline else { return handleTimer(id, &context, &replica) }
+        let step = generalPath[id]?.coordinator.repairCompleted(
+            repair.version, on: repair.owner, result)
+        if let step { proceed(id, step, &context, &replica) }
+    }
+}

@@ -1,0 +1,295 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// The component that coordinates reads. It requests the value from one replica and only versions
+/// from the others, and repairs stale replicas.
+struct ReadPath: ~Copyable {
+    /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
+    /// queried replicas reply and agree (decision 0040).
+    var fastPath: InFlightQueue<FastRead>
+    /// A buffer that is reused for each batch of replies.
+    var spareBatch = FrameBatch()
+    var bufferedValues = BufferedValues()
+    /// The general-path reads in flight, by ID.
+    var generalPath: [UInt64: PendingRead] = [:]
+    /// Total size in bytes of the values that general-path reads hold or expect.
+    private(set) var bytesHeld = 0
+    /// Estimated size in bytes of a value from another replica: a maximum of recent sizes that
+    /// decays with each smaller value.
+    private(set) var valueSizeEstimate = maxFastPathValueSize
+    /// The read repairs in flight, each with the IDs of the reads that wait for it.
+    var repairs: [ReadRepair: [UInt64]] = [:]
+    var hedging: ReadHedging
+
+    /// - Parameter firstID: The start of the fast path's request IDs; see `InFlightQueue`.
+    init(firstID: UInt64, now: Instant) {
+        fastPath = InFlightQueue(first: firstID)
+        hedging = ReadHedging(startingAt: now)
+    }
+
+    var count: Int { generalPath.count + fastPath.count }
+
+    mutating func releaseSpareCapacity() {
+        fastPath.releaseSpareCapacity()
+        generalPath.releaseSpareCapacity()
+    }
+
+    mutating func read(
+        _ key: Key, level: Consistency, atLeast: Version? = nil, ballot: Version? = nil,
+        purpose: PendingRead.Purpose, deadline: Instant, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let partition = Partition(of: key)
+        let owners = context.sortedByPreference(context.topology?.owners(of: partition) ?? [])
+        var read = PendingRead(
+            key: key, partition: partition,
+            coordinator: ReadCoordinator(
+                owners: owners, level: level, atLeast: atLeast ?? .zero),
+            ballot: ballot, purpose: purpose, deadline: deadline, startedAt: context.now.instant)
+        if let quorumFailure = QuorumFailure.ifUnavailable(
+            owners: owners, level: level, isLive: { context.isReachable($0) })
+        {
+            return finish(read, with: .failed(quorumFailure), &context, &replica)
+        }
+        guard generalPath.count < context.limits.maxPendingOperations,
+            bytesHeld <= context.limits.maxPendingBytes
+        else {
+            context.metrics.overloaded += 1
+            return finish(
+                read, with: .failed(context.tooManyPending(owners, level)), &context, &replica)
+        }
+        let id = context.nextID()
+        let requests = read.coordinator.start()
+        if !owners.contains(context.id) { read.bytes = valueSizeEstimate }
+        bytesHeld += read.bytes
+        generalPath[id] = read
+        context.timers.add(.read(id), due: context.now.instant + context.timeouts.retry)
+        sendRequests(requests, for: id, &context, &replica)
+        scheduleHedge(of: id, &context)
+    }
+
+    mutating func sendRequests(
+        _ requests: [ReadCoordinator.ReplicaRequest], for id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let key = generalPath[id]?.key, let deadline = generalPath[id]?.deadline else {
+            return
+        }
+        let promise = generalPath[id]?.promise
+        var localRequest: ReadCoordinator.ReplicaRequest?
+        var unreachable: [NodeID] = []
+        for request in requests {
+            generalPath[id]?.outstanding.append(request)
+            if request.owner == context.id {
+                localRequest = request
+            } else {
+                let body =
+                    promise.map { promise in
+                        var promise = promise
+                        promise.wantsValue = request.wantsValue
+                        return promise.encoded(key: key.bytes)
+                    } ?? ReadMessage.encoded(wantsValue: request.wantsValue, key: key.bytes)
+                let kind = promise == nil ? PeerMessageKind.read : .prepare
+                if !context.send(kind, id, body, to: request.owner, deadline: deadline) {
+                    unreachable.append(request.owner)
+                }
+            }
+        }
+        if let localRequest { readLocalReplica(localRequest, for: id, &context, &replica) }
+        for owner in unreachable { fail(.unreachable, of: id, from: owner, &context, &replica) }
+    }
+
+    private mutating func readLocalReplica(
+        _ request: ReadCoordinator.ReplicaRequest, for id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let key = generalPath[id]?.key, let partition = generalPath[id]?.partition else {
+            return
+        }
+        guard context.isOwner(of: partition) else {
+            return fail(
+                .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, &context,
+                &replica)
+        }
+        if let promise = generalPath[id]?.promise,
+            !key.bytes.withUnsafeBytes({
+                replica.handlePrepare(promise, on: $0, partition, &context)
+            })
+        {
+            return fail(.refused(.conflict), of: id, from: context.id, &context, &replica)
+        }
+        var reply = key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
+        if request.wantsValue, reply.state != .absent, reply.state != .evicted {
+            reply.record = replica.loadRecord(key, partition, &context)
+        }
+        handleReadReply(reply, of: id, from: context.id, epoch: 0, &context, &replica)
+    }
+
+    /// Handles a replica's reply to a read. `reply` is nil if the node reports that it does not own
+    /// the key.
+    mutating func handleReadReply(
+        _ reply: ReplicaReadReply?, of id: UInt64, from owner: NodeID, epoch: UInt64,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if let index = fastPath.index(of: id) { return fallBack(index, &context, &replica) }
+        guard let deadline = generalPath[id]?.deadline else { return }
+        // Do not trust a reply after the deadline: this node may have been paused, and the replica
+        // may have lost its data since.
+        guard context.now.instant < deadline else { return handleTimer(id, &context, &replica) }
+        if let startedAt = generalPath[id]?.startedAt {
+            context.recordReply(from: owner, after: context.now.instant - startedAt)
+        }
+        // A duplicate version-only reply does not satisfy an outstanding request for the value.
+        let isComplete = reply?.isComplete ?? true
+        generalPath[id]?.outstanding.removeAll {
+            $0.owner == owner && (isComplete || !$0.wantsValue)
+        }
+        guard let reply else {
+            return fail(.notOwner(epoch: epoch), of: id, from: owner, &context, &replica)
+        }
+        _ = context.clock.observe(reply.version.clock, at: context.now.wall)
+        let bytes = reply.record?.value.count ?? 0
+        generalPath[id]?.bytes += bytes
+        bytesHeld += bytes
+        if isComplete, owner != context.id { recordValueSize(of: bytes) }
+        if let step = generalPath[id]?.coordinator.receive(reply, from: owner) {
+            proceed(id, step, &context, &replica)
+        }
+    }
+
+    /// Updates `valueSizeEstimate` with the size of a value from another replica.
+    mutating func recordValueSize(of bytes: Int) {
+        valueSizeEstimate = max(bytes, valueSizeEstimate - valueSizeEstimate / 16, 4 << 10)
+    }
+
+    mutating func fail(
+        _ failure: ReadCoordinator.ReplicaFailure, of id: UInt64, from owner: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        generalPath[id]?.outstanding.removeAll { $0.owner == owner }
+        if let step = generalPath[id]?.coordinator.receive(failure, from: owner) {
+            proceed(id, step, &context, &replica)
+        }
+    }
+
+    mutating func proceed(
+        _ id: UInt64, _ step: ReadCoordinator.Step, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        switch step {
+        case .wait: break
+        case .send(let requests): sendRequests(requests, for: id, &context, &replica)
+        case .readRepair(let reply, let owners):
+            repairBeforeReply(reply, to: owners, for: id, &context)
+        case .finish(let outcome):
+            guard var read = generalPath.removeValue(forKey: id) else { return }
+            bytesHeld -= read.bytes
+            read.hasReplied = true
+            // A read under a ballot needs no background repair, because its command is about to
+            // rewrite the key.
+            if read.ballot == nil { repair(read, &context) }
+            finish(read, with: outcome, &context, &replica)
+        }
+    }
+
+    /// Handles a read's retry timer: resends the outstanding requests, or fails the read at its
+    /// deadline.
+    mutating func handleTimer(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let read = generalPath[id] else { return }
+        if read.deadline <= context.now.instant {
+            if let step = generalPath[id]?.coordinator.timeOut() {
+                proceed(id, step, &context, &replica)
+            }
+            return
+        }
+        let interval = context.timeouts.retry
+        context.timers.add(.read(id), due: min(read.deadline, context.now.instant + interval))
+        generalPath[id]?.startedAt = nil
+        for request in read.outstanding { context.recordTimeout(of: request.owner) }
+        if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
+            return proceed(id, step, &context, &replica)
+        }
+        if let hedge = generalPath[id]?.coordinator.hedge() {
+            sendRequests([hedge], for: id, &context, &replica)
+        }
+        generalPath[id]?.outstanding = []
+        sendRequests(read.outstanding, for: id, &context, &replica)
+        if let step = generalPath[id]?.coordinator.hedgeRepair() {
+            proceed(id, step, &context, &replica)
+        }
+    }
+
+    mutating func failAll(
+        at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        for id in generalPath.keys.sorted()
+        where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {
+            fail(.unreachable, of: id, from: owner, &context, &replica)
+        }
+    }
+
+    /// Acts on the outcome of a read according to its purpose: replies to the client, starts the
+    /// write that follows, or notifies the requesting component.
+    private mutating func finish(
+        _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        switch read.purpose {
+        case .atomic, .transaction, .outcomeRecovery, .chunk, .writeConflict:
+            return context.events.append(.readFinished(read.key, read.purpose, outcome))
+        default: break
+        }
+        if case .failed(let quorumFailure) = outcome {
+            context.metrics.readFailures += 1
+            let response = Response.failure(quorumFailure.failure(naming: { context.name(of: $0) }))
+            if case .get(_, let others) = read.purpose {
+                for other in others { context.reply(response, to: other) }
+            }
+            if let request = read.purpose.request { context.reply(response, to: request) }
+            return
+        }
+        switch read.purpose {
+        case .get(let request, let others):
+            let response = Response.entry(entry(outcome, read.coordinator.mayBeStale, &context))
+            context.reply(response, to: request)
+            for other in others { context.reply(response, to: other) }
+        case .delete(let request, let level, let retrying):
+            delete(read, outcome, level: level, retrying: retrying, request, &context)
+        case .expire(let change): expire(read, outcome, change, &context)
+        case .atomic, .transaction, .outcomeRecovery, .chunk, .writeConflict: break
+        case .set(let request, var mutation, let level, let keepsExpiry):
+            if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
+            mutation.versionChoice = versionChoice(after: read, context)
+            context.events.append(
+                .mutate(
+                    mutation, level: level, .client(request, existed: true),
+                    deadline: read.deadline))
+        }
+    }
+
+    private mutating func entry(
+        _ outcome: ReadCoordinator.Outcome, _ mayBeStale: Bool, _ context: inout NodeContext
+    ) -> Entry? {
+        guard case .value(let record) = outcome else {
+            context.metrics.misses += 1
+            return nil
+        }
+        context.metrics.hits += 1
+        return Entry(
+            value: record.value, contentType: record.contentType, version: record.version,
+            expiry: record.expiry, mayBeStale: mayBeStale)
+    }
+}
+
+extension PendingRead.Purpose {
+    var request: RequestID? {
+        switch self {
+        case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
+        case .expire(let change): change.request
+        case .atomic, .transaction, .outcomeRecovery, .chunk, .writeConflict: nil
+        }
+    }
+}

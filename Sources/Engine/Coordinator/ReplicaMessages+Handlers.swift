@@ -1,0 +1,53 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+// Handlers for the single-key replica messages. Their encodings are defined in Transport, because
+// the Swift client also uses them.
+
+extension WriteMessage: PeerMessage {
+    static let kind = PeerMessageKind.write
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        guard let reply = node.replica.replicaWrite(body, maxValueSize: .max, &node.context) else {
+            return false
+        }
+        _ = node.context.send(WriteReplyMessage(reply), envelope.request, to: envelope.sender)
+        return true
+    }
+}
+
+extension WriteReplyMessage: DecodedMessage {
+    static let kind = PeerMessageKind.writeReply
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        let (id, owner) = (envelope.request, envelope.sender)
+        if !node.writes.handleWriteReply(reply, of: id, from: owner, &node.context, &node.replica) {
+            node.handoff.handleWriteReply(reply, of: id, from: owner, &node.context)
+        }
+    }
+}
+
+extension ReadMessage: PeerMessage {
+    static let kind = PeerMessageKind.read
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        guard let (wantsValue, key) = decode(body) else { return false }
+        let reply = node.replica.replicaRead(key, wantsValue: wantsValue, &node.context)
+        _ = node.context.send(.readReply, envelope.request, reply.body, to: envelope.sender)
+        return true
+    }
+}
+
+extension ReadReplyMessage: DecodedMessage {
+    static let kind = PeerMessageKind.readReply
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.reads.handleReadReply(
+            reply, of: envelope.request, from: envelope.sender, epoch: envelope.header.epoch,
+            &node.context, &node.replica)
+    }
+}

@@ -1,0 +1,90 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Determines the outcome of an atomic command's write that another replica has rejected because it
+/// has a newer version.
+extension WritePath {
+    /// Resolves a write that another replica has superseded, without waiting for unresponsive
+    /// replicas. The local store decides the outcome if it can; otherwise a quorum read does. Any
+    /// other write is retired if it is done.
+    mutating func resolveConflict(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let write = generalPath[id], write.coordinator.needsQuorumRead else {
+            return retireIfDone(id, &context, &replica)
+        }
+        if let reply = localReply(to: write, context, replica) {
+            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+        } else if !write.isReadingOutcome {
+            _ = generalPath.update(id) { $0.isReadingOutcome = true }
+            context.read(
+                write.key, under: nil, for: .writeConflict(id),
+                atLeast: write.coordinator.newestSuperseding,
+                until: write.deadline)
+        }
+    }
+
+    /// The local replica's reply to a write that was deferred locally; nil if the replica could
+    /// still accept the write.
+    private func localReply(
+        to write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> WriteCoordinator.Reply? {
+        guard write.coordinator.isLocalWriteDeferred else { return nil }
+        let (stored, reply) = localState(write, context, replica)
+        if let reply { return reply }
+        let version = write.coordinator.version
+        if stored > version { return .superseded(stored) }
+        let horizon = replica.horizons.horizon(of: write.partition)
+        return version.clock <= horizon ? .belowHorizon(horizon, wasNeverHeld: true) : nil
+    }
+
+    /// Handles the quorum read that `resolveConflict` started. If the outcome is still undecided,
+    /// the write is resent.
+    mutating func handleConflictRead(
+        _ outcome: ReadCoordinator.Outcome, of id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let write = generalPath[id] else { return }
+        _ = generalPath.update(id) { $0.isReadingOutcome = false }
+        // Store the newer record locally, so that a delayed read repair can no longer store this
+        // write's version here.
+        if write.coordinator.isLocalWriteDeferred, case .value(let record) = outcome {
+            _ = replica.merge(record.encoded(), expected: nil, &context)
+        }
+        if let reply = localReply(to: write, context, replica) {
+            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+            return
+        }
+        let step = outcome.version.flatMap { current in
+            generalPath.update(id) { $0.coordinator.receiveQuorumRead(current) }
+        }
+        if let step, step != .wait { return proceed(id, step, &context, &replica) }
+        _ = generalPath.update(id) { $0.coordinator.recordRetransmission() }
+        send(id, to: write.coordinator.recovering, isFirst: false, &context, &replica)
+        scheduleResend(id, after: .milliseconds(50), &context)
+    }
+
+    /// Checks the local store for a write that was deferred locally, since a read repair may
+    /// already have stored it.
+    ///
+    /// - Returns: The stored version, and the local replica's reply if it held or may have held the
+    ///   write's version. The reply is nil if it never did.
+    func localState(
+        _ write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> (stored: Version, reply: WriteCoordinator.Reply?) {
+        let version = write.coordinator.version
+        let stored = write.key.bytes.withUnsafeBytes { bytes in
+            replica.store.find(bytes, replica.store.hash(of: bytes, partition: write.partition))?
+                .version
+        }
+        guard let stored else { return (.zero, nil) }
+        if stored == version { return (stored, .accepted) }
+        // Ballots have this node's origin, except for the lowest bit.
+        let isLocalOrigin = version.origin | 1 == context.clock.origin | 1
+        switch replica.store.wasStored(version, isFromThisBoot: isLocalOrigin) {
+        case true?: return (stored, .accepted)
+        case nil where stored > version: return (stored, .supersededMayHaveHeld(stored))
+        default: return (stored, nil)
+        }
+    }
+}

@@ -1,0 +1,222 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// The fast path for writes (decision 0040). The writes of one event loop iteration go to each
+/// replica in one frame and are acknowledged in one frame. After anything but a timely
+/// acknowledgement, a write continues on the general path.
+extension WritePath {
+    /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.
+    static let maxFastPathValueSize = 64 << 10
+
+    /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
+    /// write must take the general path.
+    mutating func begin(
+        setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
+        expiry: WallTime?, level: Consistency?, _ id: RequestID, _ context: inout NodeContext
+    ) -> Bool {
+        guard (level ?? context.configuration.writeConsistency) == .quorum,
+            context.time.canAssignVersions,
+            (1...Key.maxLength).contains(key.count), value.count <= context.limits.maxValueSize
+        else { return false }
+        var id = id
+        id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
+        guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
+        let source = RecordWriter.Source(
+            key: key, version: .zero, kind: .value, expiry: expiry, contentType: .bytes,
+            partition: hash.partition, value: value)
+        let end = context.operationDeadline
+        guard begin(source, hash, id, until: end, usesFastReply: true, &context) else {
+            return false
+        }
+        context.replies.order.markBusy(id.keyOrderTicket)
+        context.metrics.requests += 1
+        return true
+    }
+
+    /// Starts a decoded write request on the fast path. Returns false if it must take the general
+    /// path.
+    mutating func begin(
+        setting key: Key, _ value: [UInt8], _ contentType: ContentType, _ expiration: Expiration,
+        _ id: RequestID, until end: Instant, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        var expiry: WallTime?
+        switch expiration {
+        case .never: break
+        case .at(let time): expiry = time
+        // These expiries depend on the write's version or on the stored record.
+        case .after, .keep: return false
+        }
+        return key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                let partition = Slot(of: key.bytes).partition
+                let source = RecordWriter.Source(
+                    key: key, version: .zero, kind: .value, expiry: expiry,
+                    contentType: contentType, partition: partition, value: value)
+                let hash = replica.store.hash(of: key, partition: partition)
+                return begin(source, hash, id, until: end, usesFastReply: false, &context)
+            }
+        }
+    }
+
+    /// - Parameter source: The record to write. Its version is assigned here.
+    private mutating func begin(
+        _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, until end: Instant,
+        usesFastReply: Bool, _ context: inout NodeContext
+    ) -> Bool {
+        let owners = context.routes.ownerCount
+        guard owners > 0, owners <= UInt16.bitWidth,
+            source.value.count <= Self.maxFastPathValueSize,
+            fastPath.count < context.configuration.limits.maxPendingOperations / 4,
+            fastPath.bytes + generalPath.bytes < context.configuration.limits.maxPendingBytes / 2,
+            context.configuration.plantedBug != .equalVersionDifferentBytes
+        else { return false }
+        let isLocalOwner = context.isOwner(of: hash.partition)
+        let others = isLocalOwner ? owners - 1 : owners
+        guard others > 0 else { return false }
+        for rotation in 0..<others {
+            let peer = context.routes.owner(rotation, of: hash.partition).peer
+            guard peer >= 0, context.peers.acceptsBatches(at: peer) else { return false }
+        }
+        var source = source
+        source.version = context.clock.next(at: context.now.wall)
+        let id = fastPath.nextID
+        let write = FastWrite(
+            request, source.version, hash, startedAt: context.now.instant, deadline: end,
+            owners: owners,
+            localIndex: isLocalOwner
+                ? context.routes.owner(others, of: hash.partition).preference : nil,
+            usesFastReply: usesFastReply)
+        let start = fastPath.append(write, bytes: source.size)
+        // Records are checksummed only in the log.
+        RecordWriter.write(source, at: start, withChecksum: false)
+        let record = UnsafeRawBufferPointer(start: start, count: source.size)
+        for rotation in 0..<others {
+            let peer = context.routes.owner(rotation, of: hash.partition).peer
+            context.peers.all[peer].outbox.add(
+                context.header(of: .writeBatch), .writeBatch, id, record)
+        }
+        return true
+    }
+
+    /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
+    mutating func handleWriteBatchReply(
+        _ body: UnsafeRawBufferPointer, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        guard body.count % 8 == 0 else { return false }
+        let peer = context.peers.position(of: owner)
+        var complete = spareBatch.take()
+        defer { spareBatch = complete }
+        for offset in stride(from: 0, to: body.count, by: 8) {
+            let id = body.word(at: offset)
+            guard let index = fastPath.index(of: id) else {
+                handleWriteReply(.accepted, of: id, from: owner, &context, &replica)
+                continue
+            }
+            let write = fastPath[index]
+            // Do not count an acknowledgement after the deadline: this node may have been paused,
+            // and the replica may have lost its data since.
+            guard context.now.instant < write.deadline else {
+                handleWriteReply(.accepted, of: id, from: owner, &context, &replica)
+                continue
+            }
+            if offset == 0 {
+                context.recordReply(from: owner, after: context.now.instant - write.startedAt)
+            }
+            guard let peer, recordAck(peer, for: index, &context) else { continue }
+            complete.append(id, RecordStore.Prefetch(write.hash, for: .write))
+        }
+        for index in complete.indices {
+            let id = complete.item(index, in: replica.store).id
+            finish(id, &context, &replica)
+        }
+        return true
+    }
+
+    /// Records a replica's acknowledgement. Returns true if enough other replicas now have the
+    /// record to finish the write.
+    ///
+    /// - Parameter peer: The replica's index in the peer table.
+    private mutating func recordAck(_ peer: Int, for index: Int, _ context: inout NodeContext)
+        -> Bool
+    {
+        let partition = fastPath[index].hash.partition
+        guard let ownerIndex = context.routes.preference(ofPeer: peer, in: partition) else {
+            return false
+        }
+        let hasQuorum = fastPath[index].recordAck(from: ownerIndex)
+        if fastPath[index].isFinished { fastPath.finish(at: index) }
+        return hasQuorum
+    }
+
+    /// Stores the record locally if this node is an owner, and replies to the client. Falls back to
+    /// the general path if the local replica rejects the record.
+    private mutating func finish(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let index = fastPath.index(of: id) else { return }
+        let write = fastPath[index]
+        if write.isLocalOwner {
+            let record = RecordView(start: fastPath.start(of: index))
+            let reply = replica.mergeOwn(record, write.hash, &context)
+            guard case .accepted = reply else {
+                fallBack(index, isLocalWriteDeferred: false, &context)
+                handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+                return
+            }
+        }
+        context.metrics.writes += 1
+        if write.usesFastReply {
+            context.replies.add(fastPath: .ok, to: write.request, wrote: write.version)
+        } else {
+            let receipt = WriteReceipt(
+                version: write.version, acks: write.requiredAcks, owners: write.owners)
+            context.reply(.written(receipt), to: write.request)
+        }
+        fastPath[index].markReplied()
+        if fastPath[index].isFinished { fastPath.finish(at: index) }
+    }
+
+    /// Moves a fast-path write to the general path, keeping its ID and the acknowledgements
+    /// received so far.
+    ///
+    /// - Parameter isLocalWriteDeferred: False if the local write has already been attempted.
+    mutating func fallBack(
+        _ index: Int, isLocalWriteDeferred: Bool = true, _ context: inout NodeContext
+    ) {
+        let write = fastPath[index]
+        let owners = context.topology?.owners(of: write.hash.partition) ?? []
+        let holders = owners.indices.filter { write.isHeld(by: $0) }.map { owners[$0] }
+        let defersLocalWrite = write.isLocalOwner && isLocalWriteDeferred && !write.hasReplied
+        let coordinator = WriteCoordinator(
+            owners: owners, level: .quorum, version: write.version, holders: holders,
+            deferredLocal: defersLocalWrite ? context.id : nil, isFinished: write.hasReplied)
+        let record = RecordView(start: fastPath.start(of: index))
+        var pending = PendingWrite(
+            coordinator: coordinator, record: Array(record.encoded),
+            partition: write.hash.partition, purpose: .client(write.request, existed: true),
+            deadline: write.deadline, startedAt: write.startedAt)
+        pending.hasReplied = write.hasReplied
+        let id = fastPath.id(at: index)
+        generalPath.insert(pending, id)
+        context.timers.add(.write(id), due: write.startedAt + context.timeouts.retry)
+        fastPath.finish(at: index)
+    }
+
+    /// Moves writes that have waited for the retry interval to the general path, which resends each
+    /// of them individually.
+    mutating func handleFastPathTimeouts(_ context: inout NodeContext) {
+        let cutoff = context.now.instant - context.timeouts.retry
+        while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
+            fallBack(oldest, &context)
+        }
+    }
+
+    /// Moves all fast-path writes to the general path, after a connection failure or a topology
+    /// change.
+    mutating func fallBackAll(_ context: inout NodeContext) {
+        while let oldest = fastPath.oldest { fallBack(oldest, &context) }
+    }
+}

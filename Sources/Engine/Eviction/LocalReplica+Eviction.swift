@@ -1,0 +1,73 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Replication of evictions. The first reachable owner of a partition decides what to evict and
+/// notifies the others (E1). Following a notice is always safe, because a replica remembers the
+/// versions that it has evicted.
+extension LocalReplica {
+
+    /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
+    /// owner.
+    mutating func sendEvictionNotices(_ context: inout NodeContext) {
+        guard store.hasEvictionNotices else { return }
+        var batches: [NodeID: [UInt8]] = [:]
+        takeEvictionNotices().withUnsafeBytes { bytes in
+            var remaining = bytes
+            while let (key, _, size) = EvictionNotice.first(of: remaining) {
+                for owner in context.topology?.owners(of: Slot(of: key.bytes).partition) ?? []
+                where owner != context.id {
+                    batches[owner, default: []] += remaining.prefix(size)
+                }
+                remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+            }
+        }
+        for (owner, batch) in batches.sorted(by: { $0.key < $1.key }) {
+            context.sendEvictionNotices(batch, to: owner)
+        }
+    }
+
+    /// Applies the `EvictionNotice`s that another owner sent. Returns false at the first malformed
+    /// notice; the notices before it remain applied.
+    mutating func handleEvict(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext
+    ) -> Bool {
+        var remaining = body
+        while !remaining.isEmpty {
+            guard let (key, version, size) = EvictionNotice.first(of: remaining) else {
+                return false
+            }
+            let partition = Slot(of: key.bytes).partition
+            if context.isOwner(of: partition),
+                context.topology?.isOwner(peer, of: partition) == true,
+                context.clock.observe(version.clock, at: context.now.wall)
+            {
+                let hash = store.hash(of: key, partition: partition)
+                evict(key, hash, upTo: version)
+            }
+            remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
+        }
+        return true
+    }
+}
+
+/// Notifies an owner of the versions that the sender has evicted. The body is a sequence of
+/// `EvictionNotice`s.
+enum EvictMessage: PeerMessage {
+    static let kind = PeerMessageKind.evict
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        node.replica.handleEvict(body, from: envelope.sender, &node.context)
+    }
+}
+
+extension NodeContext {
+    /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
+    /// through anti-entropy.
+    mutating func sendEvictionNotices(_ notices: [UInt8], to owner: NodeID) {
+        guard !notices.isEmpty else { return }
+        _ = send(.evict, nextID(), notices, to: owner)
+    }
+}

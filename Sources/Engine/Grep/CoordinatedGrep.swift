@@ -1,0 +1,265 @@
+import GrepvineDistCore
+import GrepvineScan
+import GrepvineSearch
+
+/// The coordinator's state for one cluster-wide grep: the assignment of partitions to replicas, the
+/// merge of their hits and the client's progress (G1–G3).
+struct CoordinatedGrep {
+    /// The part of a grep that is assigned to one replica.
+    struct ReplicaSearch {
+        /// The replica; `.none` while the search is deferred because all owners are stale (G4).
+        let owner: NodeID
+        /// Owners that were already tried for these partitions.
+        var attempts = SearchAttempts()
+        /// The partitions assigned to the replica, minus those that it skipped.
+        var partitions: PartitionSet
+        /// The ID of the search, which is the request ID that opened it.
+        let search: UInt64
+        /// The key of the latest hit, after which another replica can resume the search.
+        var lastKey: Key?
+        var batchesReceived: UInt64 = 0
+        var isWaiting = true
+        var isFinished = false
+        /// When the outstanding batch was requested, and when that request times out.
+        var requestedAt: Instant
+        var deadline: Instant
+        /// The longest time that the replica has taken to send a batch.
+        var maxLatency = Duration.zero
+        /// For a hedged search, the ID of the slow search that it duplicates. Its hits are held
+        /// back until one of them wins.
+        var hedgeOf: UInt64?
+        /// Whether this hedged search has returned hits or finished.
+        var hasResult = false
+        /// Whether this search has been hedged; that happens at most once.
+        var wasHedged = false
+
+        var isDeferred: Bool { owner == .none }
+    }
+
+    private(set) var query: GrepQuery
+    /// The position at which this page starts; nil for the first page.
+    let start: GrepPosition?
+    let session: UInt64
+    let deadline: Instant
+    var sources: [ReplicaSearch] = []
+    var merger = HitMerger(sources: 0)
+    var summary = GrepSummary()
+    /// The client request that is waiting for the next batch.
+    var pendingRequest: RequestID?
+    var lastUse: Instant
+    /// For each key with a required version, the owners that have no record of it.
+    private var missingAt: [Key: Set<NodeID>] = [:]
+    /// Partitions that were not searched completely.
+    private(set) var missing = PartitionSet()
+    private(set) var matchingLines = 0
+    private var replyBytes = 0
+    /// The position of the last hit returned to the client.
+    private(set) var position: GrepPosition?
+    /// Set when the deadline passes. Only hits whose order is already final are still returned.
+    private(set) var isStopping = false
+    private(set) var isDone = false
+
+    static let batchBytes = 128 << 10
+    private let batchDocuments: Int
+
+    init(
+        query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: Instant,
+        batchDocuments: Int, now: Instant
+    ) {
+        self.query = query
+        self.start = start
+        self.session = session
+        self.deadline = deadline
+        self.batchDocuments = batchDocuments
+        lastUse = now
+    }
+
+    mutating func add(_ source: ReplicaSearch) {
+        sources.append(source)
+        merger.addSource()
+    }
+
+    mutating func markMissing(_ partitions: PartitionSet, _ reason: GrepSummary.IncompleteReason) {
+        guard !partitions.isEmpty else { return }
+        missing.formUnion(partitions)
+        summary.reasons.insert(reason)
+    }
+
+    func source(of search: UInt64) -> Int? { sources.firstIndex { $0.search == search } }
+
+    /// Adds a replica's batch to the merge. The caller must reassign the partitions that the
+    /// replica skipped.
+    mutating func receive(_ batch: GrepBatchMessage, from index: Int, now: Instant) {
+        sources[index].isWaiting = false
+        sources[index].batchesReceived += 1
+        sources[index].maxLatency = max(
+            sources[index].maxLatency, now - sources[index].requestedAt)
+        sources[index].partitions.subtract(batch.skipped.partitions)
+        if let last = batch.hits.last { sources[index].lastKey = last.key }
+        merger.append(batch.hits, from: index)
+        if batch.isTruncated, let key = batch.hits.last?.key {
+            markMissing(PartitionSet([Partition(of: key)]), .bytes)
+        }
+        summary.add(batch.work, of: sources[index].owner)
+        if sources[index].hedgeOf == nil {
+            guard batch.state != .timedOut else { return stop() }
+            if batch.state == .byteLimitReached { markMissing(sources[index].partitions, .bytes) }
+        }
+        if batch.state.isFinal { end(index) }
+    }
+
+    /// The query to send to a replica, with only the required versions that fall into its
+    /// partitions.
+    func query(about partitions: PartitionSet) -> GrepQuery {
+        var query = query
+        query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
+        return query
+    }
+
+    /// Records that an owner has no record of these keys. Once all owners of a key report this, the
+    /// key counts as deleted, as it would for a read, and its version is no longer required.
+    mutating func recordKeys(
+        missing keys: [Key], at owner: NodeID, among owners: (Key) -> [NodeID]
+    ) {
+        let required = Set(query.atLeast.map(\.key))
+        for key in keys where required.contains(key) { missingAt[key, default: []].insert(owner) }
+        query.atLeast.removeAll { seen in
+            missingAt[seen.key].map { owners(seen.key).allSatisfy($0.contains) } ?? false
+        }
+    }
+
+    /// Marks a search as finished; no more batches are expected from it.
+    mutating func end(_ index: Int) {
+        guard !sources[index].isFinished else { return }
+        sources[index].isFinished = true
+        sources[index].isWaiting = false
+        merger.finish(index)
+    }
+
+    mutating func wait(for index: Int, since now: Instant, until deadline: Instant) {
+        sources[index].isWaiting = true
+        sources[index].requestedAt = now
+        sources[index].deadline = deadline
+    }
+
+    /// Indexes of the searches from which the merge needs another batch that has not been requested
+    /// yet.
+    var sourcesToFetch: [Int] {
+        merger.drainedSources.filter { !sources[$0].isWaiting && !sources[$0].isFinished }
+    }
+
+    /// Removes and returns up to one batch of hits whose order is final, stopping at the end of the
+    /// page.
+    mutating func take() -> [DocumentHit] {
+        var hits: [DocumentHit] = []
+        var size = 0
+        while size < Self.batchBytes, hits.count < batchDocuments, !isDone,
+            var hit = merger.next()
+        {
+            var line = 0
+            if let limit = query.limit { line = truncate(&hit, limit: limit) }
+            let bytes = hit.size
+            if let maxBytes = query.maxReplyBytes, replyBytes > 0, replyBytes + bytes > maxBytes {
+                endPage()
+            }
+            if isDone { break }
+            let earlier = start?.key == hit.key ? start?.matchingLines ?? 0 : 0
+            position = GrepPosition(
+                key: hit.key, line: line, matchingLines: earlier + hit.matchingLines)
+            matchingLines += query.output == .lines ? hit.matchingLines : 1
+            size += bytes
+            replyBytes += bytes
+            hits.append(hit)
+        }
+        if isStopping, !isDone {
+            // Hits still buffered in the merger are not returned, so their partitions are
+            // incomplete.
+            for index in sources.indices where merger.hasBufferedHits(index) {
+                markMissing(sources[index].partitions, .deadline)
+            }
+        }
+        if isStopping || (sources.allSatisfy(\.isFinished) && merger.isFinished) { isDone = true }
+        return hits
+    }
+
+    /// Truncates the hit to the remaining limit, or ends the page if the limit is used up. Returns
+    /// the number of the last matching line kept if the hit was truncated, otherwise 0.
+    private mutating func truncate(_ hit: inout DocumentHit, limit: Int) -> Int {
+        let remaining = limit - matchingLines
+        guard remaining > 0 else {
+            endPage()
+            return 0
+        }
+        guard query.output == .lines, hit.matchingLines > remaining else { return 0 }
+        summary.limitReached = true
+        return hit.keepFirst(remaining, after: query.contextAfter)
+    }
+
+    private mutating func endPage() {
+        summary.limitReached = true
+        isDone = true
+    }
+
+    /// The summary to send with the last batch.
+    func finalSummary() -> GrepSummary {
+        var final = summary
+        final.missing = missing.elements
+        final.nodeStats.sort { $0.node < $1.node }
+        return final
+    }
+
+    /// Whether no partition was searched because all replicas were overloaded.
+    var wasRejected: Bool {
+        missing.count == Partition.count && summary.reasons == [.overloaded]
+    }
+
+    /// Stops the grep at its deadline. The results end at the last hit whose order is final, so a
+    /// cursor can resume there.
+    mutating func stop() {
+        isStopping = true
+        for source in sources where !source.isFinished && source.hedgeOf == nil {
+            markMissing(source.partitions, source.isDeferred ? .stale : .deadline)
+        }
+        summary.reasons.insert(.deadline)
+    }
+}
+
+extension GrepSummary {
+    fileprivate mutating func add(_ work: SearchStats, of owner: NodeID) {
+        guard work != SearchStats() else { return }
+        documentsSearched += work.documents
+        bytesSearched += work.scannedBytes
+        if let index = nodeStats.firstIndex(where: { $0.node == owner }) {
+            nodeStats[index].stats += work
+        } else {
+            nodeStats.append(NodeSearchStats(node: owner, name: "", stats: work))
+        }
+    }
+}
+
+extension DocumentHit {
+    /// Keeps only the first `count` matching lines and their context. Returns the number of the
+    /// last matching line kept.
+    package mutating func keepFirst(_ count: Int, after: Int) -> Int {
+        var seen = 0
+        var end = lines.count
+        var last = 0
+        for (index, line) in lines.enumerated() where line.isMatch {
+            seen += 1
+            guard seen == count else { continue }
+            last = line.number
+            end = index + 1
+            while end < lines.count, !lines[end].isMatch,
+                lines[end].number <= line.number + after
+            { end += 1 }
+            break
+        }
+        lines.removeSubrange(end...)
+        matchingLines = min(matchingLines, count)
+        matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
+        // The binary-content offset describes the whole document and is reported only with its last
+        // line.
+        binaryOffset = nil
+        return last
+    }
+}

@@ -1,0 +1,197 @@
+import GrepvineDistCore
+import GrepvineScan
+
+/// Assignment of partitions to replicas. Each partition is searched exactly once on a live, in-sync
+/// owner, and moves to another owner if that one fails (G2).
+extension GrepCoordinator {
+    /// Assigns the partitions to live owners and opens a search on each.
+    mutating func search(
+        _ partitions: PartitionSet, after: Key?, attempts: SearchAttempts = SearchAttempts(),
+        because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let (assignments, missing) = assign(partitions, excluding: attempts.all, context, replica)
+        if attempts.stale.isEmpty {
+            streams[id]?.markMissing(missing, reason)
+        } else if !missing.isEmpty {
+            deferSearch(missing, after: after, attempts: attempts, for: id, &context, replica)
+        }
+        open(assignments, after: after, attempts: attempts, for: id, &context)
+    }
+
+    /// Picks a live owner for each partition, preferring responsive ones. Also returns the
+    /// partitions for which no owner is left.
+    func assign(
+        _ partitions: PartitionSet, excluding: [NodeID], _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
+        var assignments: [NodeID: PartitionSet] = [:]
+        var missing = PartitionSet()
+        for partition in partitions.elements {
+            let owners = (context.topology?.owners(of: partition) ?? []).filter { owner in
+                !excluding.contains(owner)
+                    && (owner == context.id
+                        ? replica.state(of: partition, context).countsForQuorum
+                        : context.isReachable(owner))
+            }
+            if let owner = owners.first(where: { isResponsive($0, context) }) ?? owners.first {
+                assignments[owner, default: PartitionSet()].insert(partition)
+            } else {
+                missing.insert(partition)
+            }
+        }
+        return (assignments, missing)
+    }
+
+    private func isResponsive(_ owner: NodeID, _ context: borrowing NodeContext) -> Bool {
+        context.peers[owner]?.health.isBreakerOpen != true
+            && !hedging.isSlow(owner, now: context.now.instant)
+    }
+
+    /// Opens a search on each assigned owner. If `hedgeOf` is given, they are hedges of that
+    /// search.
+    mutating func open(
+        _ assignments: [NodeID: PartitionSet], after: Key?, attempts: SearchAttempts,
+        hedgeOf: UInt64? = nil,
+        for id: UInt64, _ context: inout NodeContext
+    ) {
+        for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
+            let search = context.nextID()
+            guard let stream = streams[id] else { return }
+            let end = batchDeadline(with: owner, for: id, context)
+            streams[id]?.add(
+                CoordinatedGrep.ReplicaSearch(
+                    owner: owner, attempts: attempts, partitions: partitions, search: search,
+                    lastKey: after, requestedAt: context.now.instant,
+                    deadline: end, hedgeOf: hedgeOf))
+            streamIDBySearch[search] = id
+            hedging.budget.recordRequest()
+            var message = GrepOpenMessage(
+                partitions: partitions, after: after, position: stream.start,
+                query: stream.query(about: partitions))
+            message.allowsStale = attempts.allowsStale && context.supportsAllowsStale(owner)
+            send(message, as: search, to: owner, until: stream.deadline, &context)
+        }
+    }
+
+    /// The deadline for an owner's next batch. The local search may take until the grep's deadline,
+    /// because this node can be busy but not dead; hedging covers a slow local search.
+    private func batchDeadline(
+        with owner: NodeID, for id: UInt64, _ context: borrowing NodeContext
+    ) -> Instant {
+        let end = context.now.instant + context.timeouts.operation
+        return owner == context.id ? max(end, streams[id]?.deadline ?? end) : end
+    }
+
+    private mutating func send(
+        _ message: GrepOpenMessage, as search: UInt64, to owner: NodeID, until deadline: Instant,
+        _ context: inout NodeContext
+    ) {
+        if !context.send(message, search, to: owner, deadline: deadline) {
+            context.events.append(.searchSendFailed(search))
+        }
+    }
+
+    /// Handles a batch from a replica, ignoring duplicates and batches of ended searches.
+    mutating func onGrepBatch(
+        _ batch: GrepBatchMessage, of search: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard let id = streamIDBySearch[search],
+            let index = streams[id]?.source(of: search),
+            let source = streams[id]?.sources[index], source.isWaiting
+        else { return }
+        guard batch.state.isRejection || batch.number == source.batchesReceived else { return }
+        hedging.recordReply(source.owner)
+        if let reason = batch.state.isRejection ? batch.state.reason : nil {
+            return fail(search: search, because: reason, &context, replica)
+        }
+        streams[id]?.receive(batch, from: index, now: context.now.instant)
+        resolveHedge(id, index, batch, &context)
+        if source.hedgeOf == nil { reassign(batch.skipped, of: source, for: id, &context, replica) }
+        pump(id, &context)
+    }
+
+    /// Reassigns the partitions that a replica skipped to other owners.
+    private mutating func reassign(
+        _ skipped: SkippedPartitions, of source: CoordinatedGrep.ReplicaSearch, for id: UInt64,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        if !skipped.unavailable.isEmpty {
+            search(
+                skipped.unavailable, after: source.lastKey,
+                attempts: source.attempts.failed([source.owner]),
+                for: id, &context, replica)
+        }
+        guard !skipped.stale.isEmpty else { return }
+        let topology = context.topology
+        streams[id]?.recordKeys(missing: skipped.missingKeys, at: source.owner) {
+            topology?.owners(of: Partition(of: $0)) ?? []
+        }
+        search(
+            skipped.stale, after: source.lastKey, attempts: source.attempts.stale(source.owner),
+            for: id,
+            &context, replica)
+    }
+
+    /// Handles a failed search by resuming it on other owners after the last key that it delivered
+    /// (G2).
+    mutating func fail(
+        search: UInt64, because reason: GrepSummary.IncompleteReason = .unreachable,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let id = streamIDBySearch.removeValue(forKey: search),
+            let index = streams[id]?.source(of: search),
+            let source = streams[id]?.sources[index], !source.isFinished
+        else { return }
+        if let slow = source.hedgeOf {
+            cancelSearches(streams[id]?.dropHedges(of: slow) ?? [], &context)
+            return
+        }
+        context.metrics.grep.replans += 1
+        streams[id]?.end(index)
+        if streams[id]?.promoteHedges(of: search) != true {
+            self.search(
+                source.partitions, after: source.lastKey,
+                attempts: source.attempts.failed([source.owner]),
+                because: reason, for: id, &context, replica)
+        }
+        pump(id, &context)
+    }
+
+    mutating func failSearches(
+        at owner: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        for id in streams.keys.sorted() {
+            for source in streams[id]?.sources ?? [] where source.owner == owner {
+                fail(search: source.search, &context, replica)
+            }
+        }
+        for (id, search) in localSearches.sorted(by: { $0.key < $1.key }) where search.peer == owner
+        {
+            closeSearch(id, &context)
+        }
+    }
+
+    mutating func requestNextBatch(_ id: UInt64, _ index: Int, _ context: inout NodeContext) {
+        guard let source = streams[id]?.sources[index], !source.isWaiting, !source.isFinished
+        else { return }
+        let end = batchDeadline(with: source.owner, for: id, context)
+        streams[id]?.wait(for: index, since: context.now.instant, until: end)
+        if !context.send(
+            GrepNextMessage(batch: source.batchesReceived), source.search, to: source.owner)
+        {
+            context.events.append(.searchSendFailed(source.search))
+        }
+    }
+
+    /// Cancels the searches on their replicas.
+    mutating func cancelSearches(
+        _ sources: [CoordinatedGrep.ReplicaSearch], _ context: inout NodeContext
+    ) {
+        for source in sources {
+            streamIDBySearch[source.search] = nil
+            _ = context.send(GrepCancelMessage(), source.search, to: source.owner)
+        }
+    }
+}

@@ -1,0 +1,197 @@
+import GrepvineDistCore
+import GrepvineScan
+import GrepvineStorage
+import GrepvineTransport
+
+/// The replica side of a grep: searches of this node's data for a local or remote coordinator. The
+/// scan itself runs on the search thread.
+extension GrepCoordinator {
+    /// Starts a search of the requested partitions that this node owns and has up to date, and
+    /// reports the rest as skipped. The search's snapshot includes every version checked here.
+    mutating func onGrepOpen(
+        _ message: GrepOpenMessage, _ request: UInt64, from peer: NodeID, budget: Duration,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard localSearchID(of: peer, request: request) == nil else { return }
+        guard localSearches.count < context.limits.maxConcurrentSearches else {
+            context.metrics.overloaded += 1
+            context.metrics.grep.searchesRejected += 1
+            return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, &context)
+        }
+        let skipped = skippedPartitions(of: message, context, replica)
+        var partitions = message.partitions
+        partitions.subtract(skipped.partitions)
+        // The required versions were checked above. Removing them lets otherwise identical searches
+        // share a scan.
+        var query = message.query
+        query.atLeast = []
+        let id = context.nextID()
+        localSearches[id] = GrepCoordinator.LocalSearch(
+            peer: peer, request: request, skipped: skipped, lastUse: context.now.instant)
+        context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
+        context.metrics.grep.searches += 1
+        context.effects.append(
+            .search(
+                SearchTask(
+                    id: id, query: query, partitions: partitions, after: message.after,
+                    position: message.position, time: context.now.wall,
+                    snapshot: replica.store.snapshot(),
+                    timeout: budget, maxBytes: maxBytes(for: query, context),
+                    maxBatchDocuments: context.limits.searchBatchSize)))
+    }
+
+    func skippedPartitions(
+        of message: GrepOpenMessage, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> SkippedPartitions {
+        var skipped = SkippedPartitions()
+        for partition in message.partitions.elements
+        where !replica.state(of: partition, context).countsForQuorum {
+            skipped.unavailable.insert(partition)
+        }
+        guard context.configuration.plantedBug != .staleSearches else { return skipped }
+        if !message.allowsStale, replica.partitions.behindCount > 0 {
+            for partition in message.partitions.elements
+            where replica.state(of: partition, context) == .catchingUp {
+                skipped.stale.insert(partition)
+            }
+        }
+        for seen in message.query.atLeast {
+            let partition = Partition(of: seen.key)
+            guard message.partitions.contains(partition), !skipped.unavailable.contains(partition)
+            else { continue }
+            let found = seen.key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
+            guard found.version < seen.version else { continue }
+            // A version at or below the stable purge horizon that has no record was deleted and its
+            // tombstone purged (T4).
+            let isPurged = seen.version.clock <= replica.horizons[partition].stable
+            if !found.isStoredRecord, isPurged { continue }
+            skipped.stale.insert(partition)
+            if !found.isStoredRecord { skipped.missingKeys.append(seen.key) }
+        }
+        return skipped
+    }
+
+    /// The lower of the query's and this node's limit on scanned bytes; nil if neither has one.
+    private func maxBytes(for query: GrepQuery, _ context: borrowing NodeContext) -> Int? {
+        guard let nodeLimit = context.limits.maxSearchBytes else { return query.maxBytes }
+        return min(query.maxBytes ?? nodeLimit, nodeLimit)
+    }
+
+    /// Handles a request for the next batch. Duplicate and reordered requests are recognised by the
+    /// batch number and ignored.
+    mutating func onGrepNext(
+        _ request: UInt64, batch: UInt64, from peer: NodeID, _ context: inout NodeContext
+    ) {
+        guard let id = localSearchID(of: peer, request: request) else {
+            return deliver(GrepBatchMessage(.unavailable), of: request, to: peer, &context)
+        }
+        guard localSearches[id]?.isBatchRequested == false, localSearches[id]?.batchesSent == batch
+        else { return }
+        localSearches[id]?.isBatchRequested = true
+        localSearches[id]?.lastUse = context.now.instant
+        if let report = localSearches[id]?.prefetched.take() {
+            if !report.state.isFinal { context.effects.append(.searchNext(id)) }
+            deliver(report, &context)
+        } else {
+            context.effects.append(.searchNext(id))
+        }
+    }
+
+    mutating func onGrepCancel(_ request: UInt64, from peer: NodeID, _ context: inout NodeContext) {
+        guard let id = localSearchID(of: peer, request: request) else { return }
+        closeSearch(id, &context)
+    }
+
+    mutating func closeSearch(_ id: UInt64, _ context: inout NodeContext) {
+        guard localSearches.removeValue(forKey: id) != nil else { return }
+        context.effects.append(.searchCancel(id))
+    }
+
+    /// Sends a batch from the search thread to the coordinator, or buffers it until the coordinator
+    /// requests it.
+    mutating func onSearched(
+        _ report: SearchReport, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        recordMetrics(report, &context)
+        if let corrupt = report.corruptSegment { replica.salvage(corrupt, &context) }
+        guard !report.isCancelled, let search = localSearches[report.id] else { return }
+        guard search.isBatchRequested else {
+            localSearches[report.id]?.prefetched = report
+            return
+        }
+        deliver(report, &context)
+    }
+
+    private mutating func deliver(_ report: SearchReport, _ context: inout NodeContext) {
+        guard let search = localSearches[report.id] else { return }
+        var report = report
+        // An oversized hit is always the last in its batch.
+        let isTruncated = report.hits.last?.exceedsFrame ?? false
+        if isTruncated { report.hits[report.hits.count - 1].truncateToFrame() }
+        localSearches[report.id]?.isBatchRequested = false
+        localSearches[report.id]?.batchesSent += 1
+        localSearches[report.id]?.skipped = SkippedPartitions()
+        if report.state.isFinal { localSearches[report.id] = nil }
+        var batch = GrepBatchMessage(
+            number: search.batchesSent, report.state, skipped: search.skipped, work: report.work,
+            hits: report.hits)
+        batch.isTruncated = isTruncated
+        deliver(batch, of: search.request, to: search.peer, &context)
+    }
+
+    /// Adds a finished or cancelled search to the metrics.
+    private mutating func recordMetrics(_ report: SearchReport, _ context: inout NodeContext) {
+        guard report.state.isFinal || report.isCancelled else { return }
+        if report.isCancelled { context.metrics.grep.searchesCancelled += 1 }
+        if report.state == .byteLimitReached { context.metrics.grep.searchesOutOfBytes += 1 }
+        guard !report.isShared else {
+            context.metrics.grep.searchesShared += 1
+            return
+        }
+        context.metrics.grep.searchedDocuments += report.work.documents
+        context.metrics.grep.searchedBytes += report.work.scannedBytes
+        context.metrics.grep.skippedBytes += report.work.skippedBytes
+    }
+
+    private mutating func deliver(
+        _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ context: inout NodeContext
+    ) {
+        _ = context.send(batch, request, to: peer)
+    }
+
+    /// Closes a search whose coordinator has requested no batch within the idle timeout.
+    mutating func onSearchTimer(_ id: UInt64, _ context: inout NodeContext) {
+        guard let search = localSearches[id] else { return }
+        let end = search.lastUse + context.timeouts.idleStream
+        if end <= context.now.instant {
+            closeSearch(id, &context)
+        } else {
+            context.timers.add(.localSearch(id), due: end)
+        }
+    }
+}
+
+extension DocumentHit {
+    /// Whether the hit's encoded lines and match offsets are too large for one frame.
+    fileprivate var exceedsFrame: Bool {
+        let maxSize = FrameHeader.maxFrameSize - (1 << 20)
+        // The cheap estimate rules out most hits before the exact size is computed.
+        return size + 8 * matches > maxSize && HitLineCodec.size(of: lines) > maxSize
+    }
+
+    /// Drops trailing lines or matches until the hit fits into a frame.
+    fileprivate mutating func truncateToFrame() {
+        while exceedsFrame {
+            if matchingLines > 1 {
+                _ = keepFirst(matchingLines / 2, after: 0)
+            } else {
+                // Only one line is left, so drop half of its match offsets.
+                for index in lines.indices {
+                    lines[index].matches.removeLast(lines[index].matches.count / 2)
+                }
+                matches = lines.reduce(0) { $0 + $1.matches.count }
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+package import GrepvineDistCore
+import GrepvineSearch
+
+/// The client side of a grep: streams hits merged in key order and reports the partitions that
+/// could not be searched.
+extension GrepCoordinator {
+    mutating func begin(
+        _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard let topology = context.topology else { return }
+        var (query, start) = (query, GrepPosition?.none)
+        do throws(Failure) {
+            try query.checkKeyVersionLimits()
+            if let text = query.cursor {
+                let cursor = try GrepCursor(text, for: query, cluster: topology.clusterID)
+                start = cursor.position
+                (query.cursor, query.filter.notBefore) = (nil, cursor.notBefore)
+            } else if let age = query.filter.newerThan {
+                query.filter.notBefore = context.now.wall + (.zero - age)
+            }
+            query.filter.newerThan = nil
+        } catch {
+            return context.reply(.failure(error), to: request)
+        }
+        do throws(PatternError) {
+            _ = try LineMatcher(query)
+            _ = try DocumentSelector(query)
+        } catch {
+            return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
+        }
+        guard streams.count < context.limits.maxConcurrentGreps else {
+            context.metrics.overloaded += 1
+            let text =
+                "too many concurrent greps on this node, the limit is"
+                + " \(context.limits.maxConcurrentGreps) (grep-max-concurrent); nothing was"
+                + " searched"
+            return context.reply(.failure(Failure(.overloaded, text)), to: request)
+        }
+        context.metrics.grep.greps += 1
+        let id = context.nextID()
+        let end =
+            context.now.instant + min(deadline ?? context.timeouts.grep, .seconds(600))
+        var stream = CoordinatedGrep(
+            query: query, start: start, session: request.session, deadline: end,
+            batchDocuments: 2 * context.limits.searchBatchSize, now: context.now.instant)
+        stream.pendingRequest = request
+        streams[id] = stream
+        search(PartitionSet(Partition.all), after: nil, for: id, &context, replica)
+        scheduleTimer(id, &context)
+        pump(id, &context)
+    }
+
+    /// Handles a client's request for the next batch.
+    mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+        guard streams[id]?.session == request.session else {
+            let text = "grep stream \(id) has ended or was not opened on this connection"
+            return context.reply(.failure(Failure(.unknownStream, text)), to: request)
+        }
+        if let replaced = streams[id]?.pendingRequest {
+            context.reply(.hits(GrepBatch(stream: id, hits: [])), to: replaced)
+        }
+        streams[id]?.pendingRequest = request
+        streams[id]?.lastUse = context.now.instant
+        pump(id, &context)
+    }
+
+    mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+        guard streams[id]?.session == request.session else {
+            return context.reply(
+                .hits(GrepBatch(stream: id, hits: [], summary: GrepSummary())), to: request)
+        }
+        let summary = streams[id]?.finalSummary()
+        closeStream(id, &context)
+        context.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
+    }
+
+    /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
+    /// needs.
+    mutating func pump(_ id: UInt64, _ context: inout NodeContext) {
+        guard let request = streams[id]?.pendingRequest, var stream = streams[id] else { return }
+        let hits = stream.take()
+        streams[id] = stream
+        if stream.isDone {
+            closeStream(id, &context)
+            return context.reply(finalResponse(of: stream, id, hits, &context), to: request)
+        }
+        if !hits.isEmpty {
+            streams[id]?.pendingRequest = nil
+            context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
+        }
+        for index in stream.sourcesToFetch { requestNextBatch(id, index, &context) }
+    }
+
+    private mutating func finalResponse(
+        of stream: CoordinatedGrep, _ id: UInt64, _ hits: [DocumentHit],
+        _ context: inout NodeContext
+    ) -> Response {
+        let summary = summary(of: stream, context)
+        for reason in summary.reasons { context.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
+        guard stream.wasRejected else {
+            return .hits(GrepBatch(stream: id, hits: hits, summary: summary))
+        }
+        context.metrics.overloaded += 1
+        return .failure(
+            Failure(
+                .overloaded,
+                "all replicas have reached their limit of concurrent searches"
+                    + " (grep-max-concurrent); nothing was searched"))
+    }
+
+    /// The final summary, with the names of the participating nodes and the cursor for the next
+    /// page.
+    private func summary(of stream: CoordinatedGrep, _ context: borrowing NodeContext)
+        -> GrepSummary
+    {
+        var summary = stream.finalSummary()
+        if summary.limitReached || summary.deadlinePassed,
+            let position = stream.position ?? stream.start
+        {
+            summary.cursor = cursor(at: position, of: stream.query, context)
+        }
+        for index in summary.nodeStats.indices {
+            let member = context.topology?.members.first { $0.id == summary.nodeStats[index].node }
+            summary.nodeStats[index].name = member?.name ?? ""
+        }
+        return summary
+    }
+
+    /// Returns the cursor that resumes the query after `position`; nil if this node has no
+    /// topology.
+    package func cursor(
+        at position: GrepPosition, of query: GrepQuery, _ context: borrowing NodeContext
+    ) -> String? {
+        guard let cluster = context.topology?.clusterID else { return nil }
+        var position = position
+        // The previous page may have ended within the same document.
+        if position.line > 0, let text = query.cursor,
+            let start = try? GrepCursor(text, for: query, cluster: cluster).position,
+            start.key == position.key
+        {
+            position.matchingLines += start.matchingLines
+        }
+        return GrepCursor(position, notBefore: query.filter.notBefore)
+            .encoded(for: query, cluster: cluster)
+    }
+
+    /// Runs a stream's periodic checks: idle client, grep deadline, timed-out searches and hedging.
+    mutating func onStreamTimer(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let stream = streams[id] else { return }
+        if stream.pendingRequest == nil,
+            stream.lastUse + context.timeouts.idleStream <= context.now.instant
+        {
+            return closeStream(id, &context)
+        }
+        if stream.deadline <= context.now.instant, stream.pendingRequest != nil {
+            streams[id]?.stop()
+            return pump(id, &context)
+        }
+        for source in stream.sources
+        where source.isWaiting && source.deadline <= context.now.instant {
+            fail(search: source.search, &context, replica)
+        }
+        hedge(id, &context, replica)
+        scheduleTimer(id, &context)
+    }
+
+    private mutating func scheduleTimer(_ id: UInt64, _ context: inout NodeContext) {
+        guard let stream = streams[id] else { return }
+        let slow = stream.nextHedgeTime(minDelay: context.timeouts.grepHedge) ?? .distantFuture
+        let times = [
+            context.now.instant + context.timeouts.retry, stream.deadline, slow,
+        ]
+        guard let wakeTime = times.filter({ $0 > context.now.instant }).min() else { return }
+        context.timers.add(.grepStream(id), due: wakeTime)
+    }
+
+    mutating func closeStream(_ id: UInt64, _ context: inout NodeContext) {
+        guard let stream = streams.removeValue(forKey: id) else { return }
+        cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
+        for source in stream.sources { streamIDBySearch[source.search] = nil }
+    }
+
+    /// Closes all streams of a disconnected client.
+    mutating func closeStreams(of session: UInt64, _ context: inout NodeContext) {
+        for id in streams.keys.sorted() where streams[id]?.session == session {
+            closeStream(id, &context)
+        }
+    }
+}

@@ -1,0 +1,197 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Hinted handoff: the coordinator of a write stores it for owners that missed it, and replays it
+/// when they return (H1). If hints exceed their memory or age limit, the partition is marked for
+/// anti-entropy instead, so no missed write is silently dropped.
+struct HintedHandoff {
+    private(set) var targets: [NodeID: PeerHints] = [:]
+
+    var bytes: Int { targets.values.reduce(0) { $0 + $1.bytes } }
+
+    var count: Int { targets.values.reduce(0) { $0 + $1.count } }
+
+    /// The owners that have queued or in-flight hints, sorted by ID.
+    var ownersWithHints: [NodeID] { targets.filter { $0.value.count > 0 }.keys.sorted() }
+
+    func isEmpty(for owner: NodeID) -> Bool { targets[owner].map { $0.count == 0 } ?? true }
+
+    /// All owners that have ever missed a write, sorted by ID.
+    var owners: [NodeID] { targets.keys.sorted() }
+
+    /// Mutates the hints of one owner, creating the entry if needed.
+    mutating func update<Result>(
+        _ owner: NodeID, _ change: (inout PeerHints) -> Result
+    ) -> Result {
+        change(&targets[owner, default: PeerHints()])
+    }
+
+    /// Stores a hint and enforces the memory limits. Returns the owners and partitions whose hints
+    /// were dropped and that need anti-entropy instead.
+    mutating func add(
+        _ hint: Hint, for owner: NodeID, _ settings: HintSettings
+    ) -> [(owner: NodeID, partition: Partition)] {
+        guard update(owner, { $0.add(hint) }) else { return [(owner, hint.partition)] }
+        var dropped: [(owner: NodeID, partition: Partition)] = []
+        while targets[owner]?.bytes ?? 0 > settings.memoryPerNode,
+            let largest = targets[owner]?.largest
+        {
+            update(owner) { $0.drop(largest.partition) }
+            dropped.append((owner, largest.partition))
+        }
+        while bytes > settings.memory, let largest = largest {
+            update(largest.owner) { $0.drop(largest.partition) }
+            dropped.append(largest)
+        }
+        return dropped
+    }
+
+    private var largest: (owner: NodeID, partition: Partition)? {
+        var best: (owner: NodeID, partition: Partition, bytes: Int)?
+        for owner in owners {
+            guard let largest = targets[owner]?.largest, largest.bytes > best?.bytes ?? 0 else {
+                continue
+            }
+            best = (owner, largest.partition, largest.bytes)
+        }
+        return best.map { ($0.owner, $0.partition) }
+    }
+}
+
+/// Storing hints, and replaying them at the pace of the owner's acks (H1, H2).
+extension HintedHandoff {
+    /// Stores a hint for each owner that may still lack a write whose client has received its
+    /// reply.
+    mutating func storeHint(
+        of write: PendingWrite, for owners: [NodeID], _ context: inout NodeContext
+    ) {
+        let hint = Hint(
+            key: write.key, version: write.coordinator.version, partition: write.partition,
+            record: write.record, missedAt: context.now.instant)
+        for owner in owners {
+            // The local replica had no capacity for the write; anti-entropy will fetch it.
+            if owner == context.id {
+                context.markDirty(write.partition)
+            } else {
+                storeHint(hint, for: owner, &context)
+            }
+        }
+    }
+
+    /// Stores a hint for a write that a client coordinated and an owner missed. The hint uses the
+    /// local copy of the record. If that copy is newer, its own coordinator is responsible and no
+    /// hint is stored. Returns false if the message is malformed.
+    mutating func storeHint(
+        fromClient body: UnsafeRawBufferPointer, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        guard let missed = MissedWriteMessage(decoding: body) else { return false }
+        let partition = Partition(of: missed.key)
+        guard missed.owner != context.id, context.isOwner(of: partition),
+            context.topology?.isOwner(missed.owner, of: partition) == true
+        else { return true }
+        missed.key.bytes.withUnsafeBytes { bytes in
+            let hash = replica.store.hash(of: bytes, partition: partition)
+            guard let record = replica.store.find(bytes, hash), record.version == missed.version,
+                record.isFullRecordValid
+            else { return }
+            let hint = Hint(
+                key: missed.key, version: missed.version, partition: partition,
+                record: Array(record.encoded), missedAt: context.now.instant)
+            storeHint(hint, for: missed.owner, &context)
+        }
+        return true
+    }
+
+    private mutating func storeHint(_ hint: Hint, for owner: NodeID, _ context: inout NodeContext) {
+        for dropped in add(hint, for: owner, context.configuration.hints) {
+            context.markDirty(dropped.partition, at: dropped.owner)
+        }
+    }
+
+    /// Starts the replay when a connection to the owner is established.
+    mutating func handleConnect(_ owner: NodeID, _ context: inout NodeContext) {
+        guard targets[owner] != nil else { return }
+        update(owner) { target in
+            target.resetAfterConnect()
+            target.isNotified = target.missed.isEmpty
+        }
+        notifyBehind(owner, &context)
+        replay(to: owner, &context)
+    }
+
+    /// Notifies the owner of the partitions in which it missed writes, so that it does not serve
+    /// incomplete results to single-replica queries such as grep (G2).
+    private mutating func notifyBehind(_ owner: NodeID, _ context: inout NodeContext) {
+        guard let target = targets[owner], !target.isNotified, context.isReachable(owner) else {
+            return
+        }
+        if context.send(BehindMessage(owner, target.missed), 0, to: owner) {
+            update(owner) { $0.isNotified = true }
+        }
+    }
+
+    /// Sends hints to the owner until its in-flight window is full.
+    private mutating func replay(to owner: NodeID, _ context: inout NodeContext) {
+        guard context.isReachable(owner), !isEmpty(for: owner) else { return }
+        while let hint = update(owner, { $0.nextToReplay(now: context.now.instant) }) {
+            let requestID = context.nextID()
+            let deadline = context.now.instant + context.timeouts.operation
+            update(owner) { $0.markInFlight(hint, requestID, deadline: deadline) }
+            let body = WriteMessage(expected: nil).encoded(with: hint.record)
+            guard context.send(.write, requestID, body, to: owner, deadline: deadline) else {
+                return update(owner) { target in
+                    target.requeue(requestID)
+                    target.backOff(now: context.now.instant)
+                }
+            }
+        }
+    }
+
+    /// Handles a write reply that matches no pending client write. The reply is ignored unless it
+    /// belongs to an in-flight hint.
+    mutating func handleWriteReply(
+        _ reply: WriteCoordinator.Reply, of requestID: UInt64, from owner: NodeID,
+        _ context: inout NodeContext
+    ) {
+        guard let hint = targets[owner]?.inFlight[requestID]?.hint else { return }
+        // The hint is below the purge horizon, so the owners must reconcile the write among
+        // themselves (T3).
+        if case .belowHorizon = reply { context.markDirty(hint.partition, at: owner) }
+        update(owner) { target in
+            switch reply {
+            case .accepted, .acceptedWhileRecovering, .superseded, .supersededMayHaveHeld,
+                .belowHorizon, .notOwner:
+                target.markDelivered(requestID)
+            case .overloaded, .promised, .refused, .unreachable, .lost:
+                target.requeue(requestID)
+                target.backOff(now: context.now.instant)
+            }
+        }
+        replay(to: owner, &context)
+    }
+
+    /// Requeues all in-flight hints after the connection to the owner was lost.
+    mutating func handleDisconnect(from owner: NodeID) {
+        guard let target = targets[owner], !target.inFlight.isEmpty else { return }
+        for requestID in target.inFlight.keys.sorted() { update(owner) { $0.requeue(requestID) } }
+    }
+
+    /// Periodic work: sends pending notifications, requeues timed-out hints, expires old hints and
+    /// resumes replay after a backoff.
+    mutating func tick(_ context: inout NodeContext) {
+        for owner in owners { notifyBehind(owner, &context) }
+        for owner in ownersWithHints {
+            let oldest = context.now.instant - context.configuration.hints.maxAge
+            let expired = update(owner) { target in
+                let overdue = target.overdue(at: context.now.instant)
+                for requestID in overdue { target.requeue(requestID) }
+                if !overdue.isEmpty { target.backOff(now: context.now.instant) }
+                return target.expire(before: oldest)
+            }
+            for partition in expired { context.markDirty(partition, at: owner) }
+            replay(to: owner, &context)
+        }
+    }
+}

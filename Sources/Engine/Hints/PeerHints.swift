@@ -1,0 +1,162 @@
+import GrepvineDistCore
+
+/// The hints stored for one owner, and the progress of their replay (H1, H2).
+struct PeerHints {
+    /// A replayed hint that is waiting for the owner's reply.
+    struct InFlightHint {
+        let hint: Hint
+        let deadline: Instant
+    }
+
+    /// Cumulative hint counters for the metrics.
+    struct Counts {
+        var queued: UInt64 = 0
+        /// Hints that the owner accepted or no longer needed.
+        var replayed: UInt64 = 0
+        var expired: UInt64 = 0
+        var dropped: UInt64 = 0
+    }
+
+    private var queues = [HintQueue](repeating: HintQueue(), count: Partition.count)
+    /// Hints awaiting a reply, by the request ID of their write frame.
+    private(set) var inFlight: [UInt64: InFlightHint] = [:]
+    private var inFlightBytes = 0
+    private var queuedBytes = 0
+    private(set) var queuedCount = 0
+    /// Index of the partition being replayed.
+    private var replayIndex = 0
+    /// Partitions whose hints were dropped at the memory limit. Further hints for them are dropped
+    /// too, because anti-entropy compares the entire partition when the owner returns.
+    private var overflowed = PartitionSet()
+    /// The partitions in which the owner missed writes, and whether it has been notified of all of
+    /// them.
+    private(set) var missed = PartitionSet()
+    var isNotified = true
+    /// Replay is paused until this time.
+    private(set) var resumeAt = Instant.start
+    private var backoffInterval = HintSettings.minBackoff
+    var counts = Counts()
+
+    var count: Int { queuedCount + inFlight.count }
+    var bytes: Int { queuedBytes + inFlightBytes }
+
+    /// Queues a hint. Returns false and drops it if its partition has overflowed.
+    mutating func add(_ hint: Hint) -> Bool {
+        if !missed.contains(hint.partition) {
+            missed.insert(hint.partition)
+            isNotified = false
+        }
+        guard !overflowed.contains(hint.partition) else {
+            counts.dropped += 1
+            return false
+        }
+        counts.queued += 1
+        enqueue(hint)
+        return true
+    }
+
+    private mutating func enqueue(_ hint: Hint) {
+        let index = Int(hint.partition.number)
+        let (count, bytes) = (queues[index].count, queues[index].bytes)
+        queues[index].add(hint)
+        queuedCount += queues[index].count - count
+        queuedBytes += queues[index].bytes - bytes
+    }
+
+    /// Clears the backoff and the overflow set when the owner connects. Anti-entropy now repairs
+    /// the overflowed partitions.
+    mutating func resetAfterConnect() {
+        overflowed = PartitionSet()
+        resumeAt = .start
+        backoffInterval = HintSettings.minBackoff
+    }
+
+    /// The partition whose queued hints use the most memory.
+    var largest: (partition: Partition, bytes: Int)? {
+        var best: (partition: Partition, bytes: Int)?
+        for index in queues.indices where queues[index].bytes > best?.bytes ?? 0 {
+            best = (Partition(number: UInt16(index)), queues[index].bytes)
+        }
+        return best
+    }
+
+    /// Drops the queued hints of a partition and marks it as overflowed.
+    mutating func drop(_ partition: Partition) {
+        counts.dropped += UInt64(removeHints(partition))
+        overflowed.insert(partition)
+    }
+
+    private mutating func removeHints(_ partition: Partition) -> Int {
+        let queue = queues[Int(partition.number)]
+        queues[Int(partition.number)] = HintQueue()
+        queuedCount -= queue.count
+        queuedBytes -= queue.bytes
+        return queue.count
+    }
+
+    /// Drops the queue of every partition whose oldest hint predates `time`, and returns those
+    /// partitions.
+    mutating func expire(before time: Instant) -> [Partition] {
+        var expired: [Partition] = []
+        guard queuedCount > 0 else { return expired }
+        for index in queues.indices {
+            guard let oldest = queues[index].oldest, oldest < time else { continue }
+            let partition = Partition(number: UInt16(index))
+            counts.expired += UInt64(removeHints(partition))
+            expired.append(partition)
+        }
+        return expired
+    }
+
+    /// Dequeues the next hint to send. Returns nil if none is queued, the in-flight window is full,
+    /// or replay is backing off.
+    mutating func nextToReplay(now: Instant) -> Hint? {
+        guard queuedCount > 0, resumeAt <= now, inFlight.count < HintSettings.maxInFlight,
+            inFlightBytes < HintSettings.maxInFlightBytes
+        else { return nil }
+        for step in queues.indices {
+            let index = (replayIndex + step) % queues.count
+            guard let hint = queues[index].popFirst() else { continue }
+            queuedCount -= 1
+            queuedBytes -= hint.size
+            // Drain this partition before moving on to the next.
+            replayIndex = index
+            return hint
+        }
+        return nil
+    }
+
+    mutating func markInFlight(_ hint: Hint, _ requestID: UInt64, deadline: Instant) {
+        inFlight[requestID] = InFlightHint(hint: hint, deadline: deadline)
+        inFlightBytes += hint.size
+    }
+
+    /// Completes a hint that the owner accepted or does not need, for example because it has a
+    /// newer version or no longer owns the partition.
+    mutating func markDelivered(_ requestID: UInt64) {
+        guard let entry = inFlight.removeValue(forKey: requestID) else { return }
+        inFlightBytes -= entry.hint.size
+        counts.replayed += 1
+        backoffInterval = HintSettings.minBackoff
+        // The owner has replied to every hint, so it has also received the earlier notification.
+        if count == 0, isNotified { missed = PartitionSet() }
+    }
+
+    /// Requeues an in-flight hint that the owner did not accept.
+    mutating func requeue(_ requestID: UInt64) {
+        guard let entry = inFlight.removeValue(forKey: requestID) else { return }
+        inFlightBytes -= entry.hint.size
+        enqueue(entry.hint)
+    }
+
+    /// Returns the request IDs of the in-flight hints that have timed out, in ascending order.
+    func overdue(at now: Instant) -> [UInt64] {
+        inFlight.filter { $0.value.deadline <= now }.keys.sorted()
+    }
+
+    mutating func backOff(now: Instant) {
+        guard resumeAt <= now else { return }
+        resumeAt = now + backoffInterval
+        backoffInterval = min(backoffInterval * 2, HintSettings.maxBackoff)
+    }
+}

@@ -1,0 +1,22 @@
+package import GrepvineDistCore
+
+/// The result of a `KeyringEffect`, reported to the node by the runtime, which holds the secret
+/// keys.
+package enum KeyringEvent {
+    /// An operator's keyring change; nil if no key of this node decrypts it.
+    case changeDecrypted(KeyringChange?, RequestID)
+    /// A peer's keyring, whose secret keys are now staged in the vault; nil if decryption failed.
+    case offerDecrypted(Keyring?, from: NodeID, request: UInt64)
+    /// This node's keyring, encrypted for sending to a peer.
+    case offerEncrypted([UInt8], to: NodeID, request: UInt64)
+}
+
+/// A request from the node to the runtime's `KeyVault`, for operations that need the secret keys.
+package enum KeyringEffect {
+    case decryptChange([UInt8], RequestID)
+    case decryptOffer([UInt8], from: NodeID, request: UInt64)
+    /// Encrypts the current keyring and its secret keys with the given key.
+    case encryptOffer(under: KeyID, to: NodeID, request: UInt64)
+    /// Makes this the current keyring and persists it.
+    case install(Keyring)
+}

@@ -1,0 +1,109 @@
+package import GrepvineDistCore
+
+/// The result of a keyspace query: a count of live keys (DBSIZE) or a page of keys (SCAN).
+package struct KeysPage: Hashable, Sendable {
+    package var count: UInt64 = 0
+    package var keys: [Key] = []
+    /// Where the next page starts; 0 after the last page. Between nodes it is a key hash in the
+    /// sender's store, and in replies to clients a `ScanCursor`.
+    package var cursor: UInt64 = 0
+
+    /// The reply of an owner that is recovering or may have missed writes; the coordinator must try
+    /// another owner.
+    package static let rejected = KeysPage(count: .max)
+}
+
+/// Requests the number of live keys in a set of partitions, or a page of one partition's keys.
+struct KeysMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.keys
+
+    enum Query: Equatable {
+        case count(PartitionSet)
+        /// Lists about `limit` keys from `cursor`, which also identifies the partition. `kind`
+        /// filters by value type.
+        case page(cursor: UInt64, limit: UInt32, kind: UInt8? = nil)
+    }
+
+    var query: Query
+    /// Whether an owner that may have missed writes should reply anyway. Set when no up-to-date
+    /// owner is available.
+    var allowsStale = false
+
+    private static let allowsStale: UInt8 = 0x80
+
+    init(_ query: Query, allowsStale: Bool = false) {
+        self.query = query
+        self.allowsStale = allowsStale
+    }
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 144)
+        let flag = allowsStale ? Self.allowsStale : 0
+        switch query {
+        case .count(let partitions):
+            body.write(0 | flag)
+            partitions.write(to: &body)
+        case .page(let cursor, let limit, let kind):
+            body.write(1 | flag)
+            body.write(cursor)
+            body.write(limit)
+            if let kind { body.write(kind) }
+        }
+        return body.bytes
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let kind = reader.readUInt8() else { return nil }
+        allowsStale = kind & Self.allowsStale != 0
+        switch kind & ~Self.allowsStale {
+        case 0:
+            guard let partitions = PartitionSet(reading: &reader) else { return nil }
+            query = .count(partitions)
+        case 1:
+            guard let cursor = reader.readUInt64(), let limit = reader.readUInt32() else {
+                return nil
+            }
+            query = .page(cursor: cursor, limit: limit, kind: reader.readUInt8())
+        default: return nil
+        }
+        guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.keyspaceQueries.onKeys(
+            self, envelope.request, from: envelope.sender, &node.context, node.replica)
+    }
+}
+
+extension KeysPage: DecodedMessage {
+    static let kind = PeerMessageKind.keysReply
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 24 + keys.count * 24)
+        body.write(count)
+        body.write(cursor)
+        body.write(UInt32(keys.count))
+        for key in keys { body.write(uint16Prefixed: key.bytes) }
+        return body.bytes
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let count = reader.readUInt64(), let cursor = reader.readUInt64(),
+            let keys = reader.readUInt32(), Int(keys) <= reader.remaining / 2
+        else { return nil }
+        self.count = count
+        self.cursor = cursor
+        for _ in 0..<keys {
+            guard let key = reader.readUInt16Prefixed() else { return nil }
+            self.keys.append(Key(Array(key)))
+        }
+        guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.keyspaceQueries.onKeysReply(
+            self, envelope.request, from: envelope.sender, &node.context, node.replica)
+    }
+}

@@ -1,0 +1,78 @@
+/// A structured log event. The node creates it; the runtime adds the time and writes it. User keys
+/// and values may appear only at debug level.
+package struct LogEvent: Hashable, Sendable {
+    package enum Level: UInt8, Comparable, CaseIterable, Sendable {
+        case debug = 0
+        case info = 1
+        case warning = 2
+        case error = 3
+
+        package init?(name: some StringProtocol) {
+            guard let level = Self.allCases.first(where: { $0.name == name }) else { return nil }
+            self = level
+        }
+
+        package var name: String {
+            switch self {
+            case .debug: "debug"
+            case .info: "info"
+            case .warning: "warning"
+            case .error: "error"
+            }
+        }
+
+        package static func < (left: Level, right: Level) -> Bool {
+            left.rawValue < right.rawValue
+        }
+    }
+
+    package struct Field: Hashable, Sendable {
+        package var name: String
+        package var value: LogValue
+
+        package init(name: String, value: LogValue) {
+            self.name = name
+            self.value = value
+        }
+    }
+
+    package var level: Level
+    /// A stable event name such as `member-joined`. Variable data belongs in `fields`.
+    package var name: String
+    /// The event's fields, in output order.
+    package var fields: [Field]
+
+    package init(
+        _ level: Level, _ name: String, _ fields: KeyValuePairs<String, LogValue> = [:]
+    ) {
+        self.level = level
+        self.name = name
+        self.fields = fields.map { Field(name: $0.key, value: $0.value) }
+    }
+}
+
+/// The value of a log event's field.
+package enum LogValue: Hashable, Sendable {
+    case text(String)
+    case integer(Int64)
+    case flag(Bool)
+    /// Written in milliseconds.
+    case duration(Duration)
+
+    /// A text value from the description of `value`.
+    package static func of(_ value: some CustomStringConvertible) -> LogValue {
+        .text(value.description)
+    }
+
+    package static func count(_ value: some BinaryInteger) -> LogValue {
+        .integer(Int64(clamping: value))
+    }
+}
+
+extension LogValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral,
+    ExpressibleByBooleanLiteral
+{
+    package init(stringLiteral text: String) { self = .text(text) }
+    package init(integerLiteral number: Int64) { self = .integer(number) }
+    package init(booleanLiteral value: Bool) { self = .flag(value) }
+}

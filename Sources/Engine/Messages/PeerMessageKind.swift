@@ -1,0 +1,156 @@
+import GrepvineTransport
+
+/// The type of a message between nodes. The raw values are part of the wire format and are never
+/// reused.
+package enum PeerMessageKind: UInt8, CaseIterable {
+    case write = 32
+    case writeReply = 33
+    case read = 34
+    case readReply = 35
+    case topologyPull = 36
+    case topology = 37
+    /// Anti-entropy: owners compare the Merkle trees of the partitions that they share.
+    case merkleCompare = 40
+    case merkleCompareReply = 41
+    /// Recovery: requests one page of a partition's records.
+    case pull = 42
+    case pullReply = 43
+    /// Anti-entropy: summarises the entries of differing partitions, as coded symbols or a list.
+    case sketch = 44
+    case sketchReply = 45
+    /// Anti-entropy: requests records that the sender lacks. (`offer` lists records that the
+    /// receiver lacks.)
+    case fetch = 46
+    case fetchReply = 47
+    case grepOpen = 48
+    case grepNext = 49
+    case grepCancel = 50
+    case grepBatch = 51
+    /// DBSIZE and SCAN: requests a key count or one page of keys.
+    case keys = 52
+    case keysReply = 53
+    /// Key rotation: the IDs of a node's gossip keys (`keyringState`), or its encrypted keyring
+    /// (`keyringOffer`).
+    case keyringState = 56
+    case keyringOffer = 57
+    /// A `GossipStreamMessage`: membership traffic sent over TCP.
+    case membership = 58
+    case offer = 59
+    /// Requests a coordinator's watermark, the timestamp below which none of its writes is in
+    /// flight.
+    case watermark = 60
+    case watermarkReply = 61
+    /// Tombstone GC: the three steps of a round that advances the purge horizon.
+    case horizonPropose = 62
+    case horizonAck = 63
+    case horizonStable = 64
+    /// Reports the versions that an owner has evicted.
+    case evict = 65
+    /// Notifies an owner that it may have missed writes.
+    case behind = 66
+    /// Requests a member's wall-clock time.
+    case clock = 67
+    case clockReply = 68
+    /// Paxos phase 1: the prepare request, its rejection, and the release of a promise when nothing
+    /// is written.
+    case prepare = 69
+    case prepareRejected = 70
+    case promiseRelease = 71
+    /// Forwards an atomic command to the proposer for its key, which returns the client's reply.
+    case forward = 72
+    case forwardReply = 73
+    /// FLUSHALL: deletes all records up to a timestamp.
+    case flush = 74
+    case flushReply = 75
+    /// A Pub/Sub message, and the number of subscribers that received it.
+    case publish = 76
+    case publishReply = 77
+    /// A batch of fast-path writes, and the IDs of those that the replica accepted.
+    case writeBatch = 78
+    case writeBatchReply = 79
+    /// A batch of fast-path requests for the versions of keys, and the replies.
+    case versionBatch = 80
+    case versionBatchReply = 81
+    /// PUBSUB: requests a node's subscriber counts for channels or patterns.
+    case subscribers = 82
+    case subscribersReply = 83
+    /// A batch of fast-path requests for the values of keys, and the values found.
+    case readBatch = 84
+    case readBatchReply = 85
+    /// Outcome recovery: asks whether a forwarded command was applied before its proposer failed.
+    case outcomeQuery = 86
+    case outcomeReply = 87
+}
+
+extension PeerMessageKind {
+    /// The type that decodes and handles messages of this kind. The exhaustive switch ensures that
+    /// every kind has one.
+    var messageType: any PeerMessage.Type {
+        switch self {
+        case .write: WriteMessage.self
+        case .writeReply: WriteReplyMessage.self
+        case .read: ReadMessage.self
+        case .readReply: ReadReplyMessage.self
+        case .topologyPull: TopologyPullMessage.self
+        case .topology: TopologyMessage.self
+        case .merkleCompare: MerkleCompareMessage.self
+        case .merkleCompareReply: MerkleCompareReplyMessage.self
+        case .pull: PullMessage.self
+        case .pullReply: PullReplyMessage.self
+        case .sketch: SketchMessage.self
+        case .sketchReply: SketchReplyMessage.self
+        case .fetch: FetchMessage.self
+        case .fetchReply: FetchReplyMessage.self
+        case .grepOpen: GrepOpenMessage.self
+        case .grepNext: GrepNextMessage.self
+        case .grepCancel: GrepCancelMessage.self
+        case .grepBatch: GrepBatchMessage.self
+        case .keys: KeysMessage.self
+        case .keysReply: KeysPage.self
+        case .keyringState: KeyringStateMessage.self
+        case .keyringOffer: KeyringOfferMessage.self
+        case .membership: MembershipMessage.self
+        case .offer: OfferMessage.self
+        case .watermark: WatermarkMessage.self
+        case .watermarkReply: WatermarkReplyMessage.self
+        case .horizonPropose: HorizonProposeMessage.self
+        case .horizonAck: HorizonAckMessage.self
+        case .horizonStable: HorizonStableMessage.self
+        case .evict: EvictMessage.self
+        case .behind: BehindMessage.self
+        case .clock: ClockMessage.self
+        case .clockReply: ClockReplyMessage.self
+        case .prepare: PromiseMessage.self
+        case .prepareRejected: PrepareRejectedMessage.self
+        case .promiseRelease: PromiseReleaseMessage.self
+        case .forward: ForwardMessage.self
+        case .forwardReply: ForwardReplyMessage.self
+        case .flush: FlushMessage.self
+        case .flushReply: FlushReplyMessage.self
+        case .publish: PublishMessage.self
+        case .publishReply: PublishReplyMessage.self
+        case .writeBatch: WriteBatchMessage.self
+        case .writeBatchReply: WriteBatchReplyMessage.self
+        case .versionBatch: VersionBatchMessage.self
+        case .versionBatchReply: VersionBatchReplyMessage.self
+        case .subscribers: SubscribersMessage.self
+        case .subscribersReply: SubscribersReplyMessage.self
+        case .readBatch: ReadBatchMessage.self
+        case .readBatchReply: ReadBatchReplyMessage.self
+        case .outcomeQuery: OutcomeQuery.self
+        case .outcomeReply: OutcomeReply.self
+        }
+    }
+
+    /// Whether messages of this kind belong to a read or write, for which a client is usually
+    /// waiting.
+    var isClientTraffic: Bool {
+        switch self {
+        case .writeBatch, .writeBatchReply, .versionBatch, .readBatch, .versionBatchReply,
+            .readBatchReply:
+            true
+        case .write, .writeReply, .read, .readReply: true
+        default: false
+        }
+    }
+}

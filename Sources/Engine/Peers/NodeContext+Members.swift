@@ -1,0 +1,105 @@
+import GrepvineDistCore
+import GrepvineGossip
+
+/// Applies membership changes to the context.
+extension NodeContext {
+    /// Stops this node because an older process already uses its node ID (S1).
+    mutating func haltAsDuplicate(of address: Address) {
+        let reason =
+            "the name \(configuration.name) is taken: the member at \(address) has the"
+            + " same id (\(id)) as this node at \(configuration.address); give each node"
+            + " its own --name or --data directory"
+        log(.error, "duplicate-id", ["reason": .text(reason)])
+        effects.append(.halt(reason))
+    }
+
+    /// Raises the boot epoch above the one that peers remember from a previous boot of this node
+    /// (S1).
+    mutating func raiseBootEpoch(above known: UInt64) {
+        bootEpoch = known + 1
+        clock.update(origin: NodeContext.origin(id, bootEpoch))
+        persist()
+        log(
+            .warning, "boot-epoch-raised", ["bootEpoch": .count(Int(clamping: bootEpoch))])
+        gossip.adopt(bootEpoch: bootEpoch, now: now.instant)
+    }
+
+    mutating func handleMemberEvent(_ event: MemberEvent) {
+        let fields: KeyValuePairs<String, LogValue> = [
+            "member": .text(event.member.name), "id": .of(event.member.id),
+            "address": .of(event.member.address),
+        ]
+        switch event.kind {
+        case .joined: log(.info, "member-joined", fields)
+        case .suspected: log(.warning, "member-suspected", fields)
+        case .recovered: log(.info, "member-recovered", fields)
+        case .died: log(.warning, "member-died", fields)
+        case .left: log(.info, "member-left", fields)
+        case .restarted: log(.info, "member-restarted", fields)
+        case .metadataChanged: break
+        }
+        let hasReturned = event.kind == .recovered || event.kind == .restarted
+        if hasReturned, peers[event.member.id]?.isConnected == false {
+            effects.append(.dial(event.member.id))
+        }
+    }
+
+    /// Rebuilds the peer table with addresses and liveness from gossip. The peers are all members
+    /// of the topology and all other nodes that gossip does not consider dead or departed.
+    mutating func updatePeers() {
+        var wanted: [NodeID: (name: String, address: Address)] = [:]
+        for member in topology?.members ?? [] where member.id != id {
+            wanted[member.id] = (member.name, member.address)
+        }
+        // A member at this node's own address can only be a previous boot under another ID.
+        for member in gossip.members
+        where member.id != id && member.bootEpoch > 0
+            && member.address != configuration.address
+        {
+            let isKnown = wanted[member.id] != nil
+            if isKnown || (member.liveness != .dead && member.liveness != .left) {
+                wanted[member.id] = (member.name, member.address)
+            }
+        }
+        let ids = wanted.keys.sorted()
+        let before = peers.all.map { PeerEndpoint(id: $0.id, address: $0.address) }
+        peers.all = ids.map { id in
+            var peer =
+                peers[id]
+                ?? PeerState(
+                    id: id, outbox: Outbox(limit: limits.maxPeerOutputBytes),
+                    now: now.instant)
+            peer.name = wanted[id]!.name
+            peer.address = wanted[id]!.address
+            // Until gossip has heard from a peer, only its connection determines whether it is
+            // reachable.
+            if let seen = gossip.member(id), seen.bootEpoch > 0 {
+                peer.liveness = seen.liveness
+            }
+            peer.outbox.compressor = compresses(to: id) ? peers.compressor : nil
+            return peer
+        }
+        rebuildRoutes()
+        for member in gossip.members { peers.recordBootEpoch(member.bootEpoch, of: member.id) }
+        let after = peers.all.map { PeerEndpoint(id: $0.id, address: $0.address) }
+        if before != after { effects.append(.peers(after)) }
+    }
+
+    private func compresses(to peer: NodeID) -> Bool {
+        switch configuration.compression {
+        case .none: return false
+        case .all: return true
+        case .zones:
+            let zone =
+                gossip.member(peer)?.metadata.zone ?? topology?.member(peer)?.zone
+                ?? ""
+            return !zone.isEmpty && !configuration.zone.isEmpty
+                && zone != configuration.zone
+        }
+    }
+
+    mutating func sendTopology(to peer: NodeID) {
+        guard let topology else { return }
+        _ = send(TopologyMessage(topology), nextID(), to: peer)
+    }
+}

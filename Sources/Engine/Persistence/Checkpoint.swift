@@ -1,0 +1,147 @@
+package import GrepvineDistCore
+package import GrepvineStorage
+
+/// A snapshot of the state that a node persists beside its log: which records are dead, and the
+/// current metadata records. Loading an older checkpoint is always safe. Deleted records then
+/// reappear locally, and the node learns of their deletion from its peers, like any replica that
+/// was down.
+package struct Checkpoint: Hashable, Sendable {
+    package var owner: NodeID
+    /// The operating system's boot ID, or empty if unknown. If it is unchanged after a restart, the
+    /// machine did not crash, so even writes that were not fsynced have survived.
+    package var machineBootID: [UInt8]
+    /// Whether every write was fsynced before it was acknowledged.
+    package var wasSynced: Bool
+    /// Whether the node shut down cleanly.
+    package var wasCleanShutdown: Bool
+    /// Whether the replica had all of its data, that is, no partition was recovering.
+    package var isComplete: Bool
+    /// The encoded `MetadataRecord`s that were in effect at the checkpoint.
+    package var metadataRecords: [[UInt8]]
+    /// Metadata records in the log with a higher sequence number are newer than the checkpoint.
+    package var metadataSequence: UInt64
+    /// The dead-record bitmap of every segment that existed, by serial number.
+    package var deadRecords: [UInt64: [UInt64]]
+    /// Segments with this serial number or a higher one are newer than the checkpoint.
+    package var nextSerial: UInt64
+
+    package init(
+        owner: NodeID, machineBootID: [UInt8] = [], wasSynced: Bool = false,
+        wasCleanShutdown: Bool = false,
+        isComplete: Bool = false, metadataRecords: [[UInt8]] = [], metadataSequence: UInt64 = 0,
+        deadRecords: [UInt64: [UInt64]] = [:], nextSerial: UInt64 = 0
+    ) {
+        self.owner = owner
+        self.machineBootID = machineBootID
+        self.wasSynced = wasSynced
+        self.wasCleanShutdown = wasCleanShutdown
+        self.isComplete = isComplete
+        self.metadataRecords = metadataRecords
+        self.metadataSequence = metadataSequence
+        self.deadRecords = deadRecords
+        self.nextSerial = nextSerial
+    }
+
+    /// Whether the log contains every write that the node acknowledged.
+    ///
+    /// - Parameter bootID: the operating system's current boot ID.
+    package func isIntact(currentBootID bootID: [UInt8]) -> Bool {
+        isComplete
+            && (wasCleanShutdown || wasSynced || (!bootID.isEmpty && machineBootID == bootID))
+    }
+
+    /// Whether the segment was freed before the checkpoint, so that its file only awaits deletion.
+    package func isObsolete(_ serial: UInt64) -> Bool {
+        serial < nextSerial && deadRecords[serial] == nil
+    }
+
+    private static let magic = Array("GRVMARK1".utf8)
+
+    /// Encodes the magic bytes, owner, flags, machine boot ID, metadata records and dead-record
+    /// bitmaps, followed by a checksum.
+    package func encoded(checksum: ([UInt8]) -> UInt32) -> [UInt8] {
+        let size = deadRecords.values.reduce(0) { $0 + $1.count * 8 + 12 }
+        var bytes = ByteWriter(
+            capacity: 384 + size + metadataRecords.reduce(0) { $0 + $1.count + 4 })
+        bytes.write(raw: Self.magic)
+        bytes.write(owner.high)
+        bytes.write(owner.low)
+        bytes.write(UInt8((wasSynced ? 1 : 0) | (wasCleanShutdown ? 2 : 0) | (isComplete ? 4 : 0)))
+        bytes.write(uint8Prefixed: Array(machineBootID.prefix(255)))
+        bytes.write(metadataSequence)
+        bytes.write(UInt32(metadataRecords.count))
+        for record in metadataRecords {
+            bytes.write(UInt32(record.count))
+            bytes.write(raw: record)
+        }
+        bytes.write(nextSerial)
+        bytes.write(UInt32(deadRecords.count))
+        for (serial, words) in deadRecords.sorted(by: { $0.key < $1.key }) {
+            bytes.write(serial)
+            bytes.write(UInt32(words.count))
+            for word in words { bytes.write(word) }
+        }
+        bytes.write(checksum(bytes.bytes))
+        return bytes.bytes
+    }
+
+    /// Decodes a checkpoint. Returns nil if it is corrupt.
+    package init?(decoding bytes: [UInt8], checksum: ([UInt8]) -> UInt32) {
+        guard bytes.count > 4, bytes.starts(with: Self.magic) else { return nil }
+        let content = Array(bytes.dropLast(4))
+        var trailer = ByteReader(bytes.suffix(4))
+        guard trailer.readUInt32() == checksum(content) else { return nil }
+        var reader = ByteReader(content.dropFirst(Self.magic.count))
+        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+            let flags = reader.readUInt8(), let bootID = reader.readUInt8Prefixed(),
+            let metadataSequence = reader.readUInt64(),
+            let metadataRecords = Self.metadataRecords(&reader),
+            let nextSerial = reader.readUInt64(), let deadRecords = Self.deadRecords(&reader),
+            reader.remaining == 0
+        else { return nil }
+        self.init(
+            owner: NodeID(high: high, low: low), machineBootID: Array(bootID),
+            wasSynced: flags & 1 != 0, wasCleanShutdown: flags & 2 != 0, isComplete: flags & 4 != 0,
+            metadataRecords: metadataRecords, metadataSequence: metadataSequence,
+            deadRecords: deadRecords, nextSerial: nextSerial)
+    }
+
+    private static func metadataRecords(_ reader: inout ByteReader) -> [[UInt8]]? {
+        guard let count = reader.readUInt32() else { return nil }
+        var metadataRecords: [[UInt8]] = []
+        for _ in 0..<count {
+            guard let size = reader.readUInt32(), let record = reader.read(count: Int(size)) else {
+                return nil
+            }
+            metadataRecords.append(Array(record))
+        }
+        return metadataRecords
+    }
+
+    private static func deadRecords(_ reader: inout ByteReader) -> [UInt64: [UInt64]]? {
+        guard let count = reader.readUInt32() else { return nil }
+        var deadRecords: [UInt64: [UInt64]] = [:]
+        for _ in 0..<count {
+            guard let serial = reader.readUInt64(), let words = reader.readUInt32(),
+                reader.remaining >= Int(words) * 8
+            else { return nil }
+            deadRecords[serial] = (0..<words).compactMap { _ in reader.readUInt64() }
+        }
+        return deadRecords
+    }
+}
+
+/// The log segments and checkpoint that a previous boot left in the data directory.
+package struct PersistedRecords: Sendable {
+    package var segments: [PersistedSegment]
+    package var checkpoint: Checkpoint?
+    /// Whether the segments contain every acknowledged write, provided that none of them is
+    /// corrupt.
+    package var isIntact: Bool
+
+    package init(segments: [PersistedSegment], checkpoint: Checkpoint?, isIntact: Bool) {
+        self.segments = segments
+        self.checkpoint = checkpoint
+        self.isIntact = isIntact
+    }
+}

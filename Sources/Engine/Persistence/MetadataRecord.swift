@@ -1,0 +1,102 @@
+import GrepvineDistCore
+
+/// Replica state that must survive a restart but is not a key's record. Each metadata record is
+/// appended to the write-ahead log when it takes effect, and every checkpoint contains the ones
+/// still in effect.
+enum MetadataRecord: Hashable {
+    /// The purge horizon of a partition (T2–T4).
+    case horizon(HorizonTable.Entry)
+    /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
+    /// command or transaction ends (C2).
+    case promise(Version, Key, transaction: CommitRecord.ID?)
+    /// Values were evicted, so repair must not restore older versions from other owners (E1).
+    case evictions
+    /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
+    /// cluster's clocks ran fast for a while (V3).
+    case clock(HybridClock)
+
+    /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
+    var encoded: [UInt8] {
+        var bytes = ByteWriter(capacity: 64)
+        switch self {
+        case .horizon(let entry):
+            bytes.write(1 as UInt8)
+            bytes.write(entry.partition.number)
+            for clock in [
+                entry.horizon.limit, entry.horizon.stable, entry.reportedUpTo,
+                entry.lastPartialRound,
+            ] {
+                bytes.write(clock.rawValue)
+            }
+        case .promise(let ballot, let key, let transaction):
+            bytes.write((transaction == nil ? 2 : 3) as UInt8)
+            bytes.write(ballot)
+            if let transaction {
+                bytes.write(transaction.packed)
+                bytes.write(transaction.ballot)
+            }
+            bytes.write(raw: key.bytes)
+        case .evictions: bytes.write(4 as UInt8)
+        case .clock(let clock):
+            bytes.write(5 as UInt8)
+            bytes.write(clock.rawValue)
+        }
+        return bytes.bytes
+    }
+
+    /// Decodes a metadata record. Returns nil for an unknown tag or malformed input.
+    init?(decoding bytes: [UInt8]) {
+        var reader = ByteReader(bytes)
+        switch reader.readUInt8() {
+        case 1:
+            guard let partition = reader.readPartition(), let horizon = reader.readHorizon(),
+                let vouched = reader.readUInt64(), let joined = reader.readUInt64(),
+                reader.remaining == 0
+            else { return nil }
+            self = .horizon(
+                HorizonTable.Entry(
+                    partition, horizon: horizon, reportedUpTo: HybridClock(rawValue: vouched),
+                    lastPartialRound: HybridClock(rawValue: joined)))
+        case 2:
+            guard let ballot = reader.readVersion(), let key = reader.readRestOfKey() else {
+                return nil
+            }
+            self = .promise(ballot, key, transaction: nil)
+        case 3:
+            guard let ballot = reader.readVersion(), let word = reader.readUInt64(),
+                let first = reader.readVersion(),
+                let transaction = CommitRecord.ID(packed: word, ballot: first),
+                let key = reader.readRestOfKey()
+            else { return nil }
+            self = .promise(ballot, key, transaction: transaction)
+        case 4:
+            guard reader.remaining == 0 else { return nil }
+            self = .evictions
+        case 5:
+            guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
+            self = .clock(HybridClock(rawValue: clock))
+        default: return nil
+        }
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func write(_ version: Version) {
+        write(version.clock.rawValue)
+        write(version.origin)
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readVersion() -> Version? {
+        guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
+        return Version(clock: HybridClock(rawValue: clock), origin: origin)
+    }
+
+    fileprivate mutating func readRestOfKey() -> Key? {
+        guard let bytes = read(count: remaining), (1...Key.maxLength).contains(bytes.count) else {
+            return nil
+        }
+        return Key(Array(bytes))
+    }
+}

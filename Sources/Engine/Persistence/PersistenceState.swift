@@ -1,0 +1,215 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// State of this node's write-ahead log and checkpoint (decision 0038).
+///
+/// `LocalReplica` owns this value and passes in the records, horizons and promises to log or load.
+struct PersistenceState {
+    /// Whether every write and promise that the previous boot acknowledged was found on disk.
+    private(set) var isIntact = false
+    /// If `isIntact`, an upper bound on the timestamps that previous boots stored.
+    private(set) var restoredClock = HybridClock(rawValue: 0)
+    /// Overwritten versions are not recorded yet, because the node does not know the time.
+    var lacksHistory = false
+    /// The number of metadata records and partition resets so far.
+    private var metadataSequence: UInt64 = 0
+    private var hasLoggedEvictions = false
+    /// Partitions that were reset since the last checkpoint, with `metadataSequence` at the time.
+    /// Their horizons are not logged until the next checkpoint, because a restart would load the
+    /// dropped records.
+    private var resets: [Partition: UInt64] = [:]
+    /// The latest timestamp that was logged.
+    private var loggedClock = HybridClock(rawValue: 0)
+    /// Flushes whose replies wait for a checkpoint.
+    private var flushes: [(number: UInt64, peer: NodeID, metadataSequence: UInt64)] = []
+    /// `metadataSequence` at the last checkpoint, and whether the replica was complete then.
+    private var checkpointSequence: UInt64 = 0
+    private var wasComplete = false
+}
+
+// Loading.
+extension PersistenceState {
+    /// Loads the segments and checkpoint of a previous boot. Must run before the node contacts any
+    /// peer.
+    mutating func restore(
+        _ persisted: PersistedRecords, _ store: inout RecordStore, _ horizons: inout HorizonTable,
+        _ promises: inout PaxosPromises, _ context: inout NodeContext
+    ) {
+        var loaded = SegmentRestoreResult()
+        // Records written during loading go to new files.
+        store.inheritLog(freed: [], next: (persisted.segments.map(\.serial).max() ?? 0) + 1)
+        let segments = persisted.segments.map { segment in
+            (
+                segment,
+                dead: DeadRecordBitmap(
+                    words: persisted.checkpoint?.deadRecords[segment.serial] ?? [])
+            )
+        }
+        store.reserve(segments.reduce(0) { $0 + $1.0.count - min($1.dead.count, $1.0.count) })
+        for (segment, dead) in segments {
+            let outcome = store.adopt(segment, dead: dead)
+            for range in outcome.corrupt {
+                logCorruption(segment.serial, range, isExpected: !persisted.isIntact, &context)
+            }
+            loaded.formUnion(outcome)
+        }
+        let checkpoint = persisted.checkpoint
+        isIntact = persisted.isIntact && loaded.corrupt.isEmpty
+        metadataSequence = max(
+            checkpoint?.metadataSequence ?? 0, loaded.metadataRecords.map(\.number).max() ?? 0)
+        // After a crash that lost writes, metadata newer than the checkpoint may depend on records
+        // that never reached the disk.
+        let later =
+            persisted.isIntact
+            ? loaded.metadataRecords.filter { $0.number > checkpoint?.metadataSequence ?? 0 } : []
+        let records =
+            (checkpoint?.metadataRecords ?? [])
+            + later.sorted { $0.number < $1.number }.map(\.bytes)
+        for record in records.compactMap(MetadataRecord.init(decoding:)) {
+            restore(record, loaded.latest, &store, &horizons, &promises, &context)
+        }
+        for entry in horizons.entries {
+            _ = store.purge(entry.partition, behind: entry.horizon.stable)
+        }
+        // The memory limit may be lower than in the previous boot. The time is not known yet, so
+        // nothing is treated as expired.
+        _ = store.evict(budget: .max, now: WallTime(milliseconds: .min))
+        // The stored timestamps were valid when accepted, however far ahead of the clock they are
+        // now.
+        context.clock.advance(loaded.latest)
+        restoredClock = context.clock.latest
+        guard !persisted.segments.isEmpty else { return }
+        context.log(
+            .info, "records-read",
+            [
+                "documents": .count(store.liveKeys), "files": .count(persisted.segments.count),
+                "torn": .count(loaded.tornBytes), "intact": .text(isIntact ? "yes" : "no"),
+            ])
+    }
+
+    /// Logs a corrupt byte range of a segment file.
+    ///
+    /// - Parameter isExpected: the log was already known to be incomplete, as after a machine
+    ///   crash.
+    private func logCorruption(
+        _ serial: UInt64, _ range: Range<Int>, isExpected: Bool, _ context: inout NodeContext
+    ) {
+        let hint =
+            isExpected
+            ? "the machine stopped before these records reached the disk; they will be"
+                + " recovered from other replicas"
+            : "the records will be recovered from other replicas; check this disk"
+        context.log(
+            isExpected ? .warning : .error, "records-corrupt",
+            [
+                "file": .text(SegmentFileFormat.name(serial)),
+                "offset": .count(SegmentFileFormat.headerSize + range.lowerBound),
+                "bytes": .count(range.count), "hint": .text(hint),
+            ])
+    }
+
+    private mutating func restore(
+        _ record: MetadataRecord, _ latest: HybridClock, _ store: inout RecordStore,
+        _ horizons: inout HorizonTable, _ promises: inout PaxosPromises,
+        _ context: inout NodeContext
+    ) {
+        switch record {
+        case .horizon(let entry): horizons.restore(entry)
+        case .promise(let ballot, let key, let transaction):
+            let hash = key.bytes.withUnsafeBytes {
+                store.hash(of: $0, partition: Partition(of: key))
+            }
+            let stored = key.bytes.withUnsafeBytes { store.find($0, hash)?.version }
+            guard isIntact, stored ?? .zero < ballot else { return }
+            promises.restore(ballot, key, hash, for: transaction, now: context.now.instant)
+        case .clock(let latest): context.clock.advance(latest)
+        case .evictions:
+            hasLoggedEvictions = true
+            store.raiseEvictionFloors(upTo: latest)
+        }
+    }
+
+}
+
+// The log.
+extension PersistenceState {
+    /// Appends a metadata record to the log, if the store is persistent. Returns false if the log
+    /// is full.
+    mutating func append(_ record: MetadataRecord, to store: inout RecordStore) -> Bool {
+        guard store.segmentLog != nil else { return true }
+        metadataSequence += 1
+        return store.persist(metadata: record.encoded, number: metadataSequence)
+    }
+
+    func hasUnloggedEvictions(_ store: borrowing RecordStore) -> Bool {
+        store.hasEvicted && !hasLoggedEvictions
+    }
+
+    /// Logs the first eviction, and the horizons that have changed.
+    mutating func appendChanges(of horizons: inout HorizonTable, to store: inout RecordStore) {
+        if hasUnloggedEvictions(store) { hasLoggedEvictions = append(.evictions, to: &store) }
+        guard !horizons.unpersisted.isEmpty else { return }
+        let changed = horizons.unpersisted.filter { resets[$0] == nil }
+        for partition in changed.sorted(by: { $0.number < $1.number }) {
+            // If the log is full, the next call retries. A lost horizon costs a partition copy.
+            guard append(.horizon(horizons.entry(of: partition)), to: &store) else { return }
+            horizons.markPersisted(partition)
+        }
+    }
+
+    /// Logs the latest timestamp if it is further ahead than a restarted node would assume.
+    mutating func appendClock(to store: inout RecordStore, _ context: borrowing NodeContext) {
+        let latest = context.clock.latest
+        guard store.segmentLog != nil, latest.wall > loggedClock.wall,
+            latest.wall - context.now.wall > VersionClock.tolerance,
+            append(.clock(latest), to: &store)
+        else { return }
+        loggedClock = latest
+    }
+}
+
+// Checkpoints.
+extension PersistenceState {
+    mutating func recordReset(of partition: Partition) {
+        metadataSequence += 1
+        resets[partition] = metadataSequence
+    }
+
+    mutating func awaitCheckpoint(flush number: UInt64, for peer: NodeID) {
+        flushes.append((number, peer, metadataSequence))
+    }
+
+    /// Whether the checkpoint on disk is out of date.
+    func wantsCheckpoint(isComplete: Bool) -> Bool { !resets.isEmpty || wasComplete != isComplete }
+
+    /// Whether a reply waits for a checkpoint, or the one on disk wrongly claims completeness.
+    func needsCheckpoint(isComplete: Bool) -> Bool {
+        (wasComplete && !isComplete)
+            || flushes.contains { $0.metadataSequence > checkpointSequence }
+    }
+
+    mutating func takeCheckpoint(
+        of store: borrowing RecordStore, _ horizons: HorizonTable, _ promises: PaxosPromises,
+        isComplete: Bool, _ context: borrowing NodeContext
+    ) -> Checkpoint {
+        var records = horizons.entries.map { MetadataRecord.horizon($0) }
+        records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
+        if hasLoggedEvictions { records.append(.evictions) }
+        records.append(.clock(context.clock.latest))
+        loggedClock = context.clock.latest
+        (checkpointSequence, wasComplete) = (metadataSequence, isComplete)
+        return Checkpoint(
+            owner: context.id, isComplete: isComplete, metadataRecords: records.map(\.encoded),
+            metadataSequence: metadataSequence,
+            deadRecords: store.deadRecords.mapValues(\.words), nextSerial: store.nextSerial)
+    }
+
+    /// Completes the resets and flushes covered by the checkpoint taken at `metadataSequence`.
+    mutating func checkpointWasWritten(_ metadataSequence: UInt64, _ context: inout NodeContext) {
+        resets = resets.filter { $0.value > metadataSequence }
+        for flush in flushes where flush.metadataSequence <= metadataSequence {
+            context.events.append(.flushPersisted(flush.number, for: flush.peer))
+        }
+        flushes.removeAll { $0.metadataSequence <= metadataSequence }
+    }
+}

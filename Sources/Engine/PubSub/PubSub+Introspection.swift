@@ -1,0 +1,158 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// A PUBSUB subcommand, which is evaluated across all nodes.
+package enum SubscribersQuery: Hashable, Sendable {
+    /// NUMSUB: the number of subscribers to each of these channels.
+    case channels([[UInt8]])
+    /// CHANNELS: the channels with subscribers that match the pattern; nil matches all.
+    case matching([UInt8]?)
+    /// NUMPAT: the number of patterns with subscribers.
+    case patterns
+}
+
+/// Requests a peer's subscriber counts for a PUBSUB command.
+struct SubscribersMessage: DecodedMessage {
+    static let kind = PeerMessageKind.subscribers
+
+    var query: SubscribersQuery
+
+    /// Encodes one byte for the query type, followed by its channel names or pattern.
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 64)
+        switch query {
+        case .channels(let names):
+            body.write(UInt8(0))
+            for name in names { body.write(uint16Prefixed: name) }
+        case .matching(let pattern):
+            body.write(UInt8(1))
+            if let pattern { body.write(uint16Prefixed: pattern) }
+        case .patterns: body.write(UInt8(2))
+        }
+        return body.bytes
+    }
+
+    init(_ query: SubscribersQuery) { self.query = query }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let kind = reader.readUInt8() else { return nil }
+        var names: [[UInt8]] = []
+        while reader.remaining > 0 {
+            guard let name = reader.readUInt16Prefixed() else { return nil }
+            names.append(Array(name))
+        }
+        switch (kind, names.count) {
+        case (0, _): query = .channels(names)
+        case (1, 0...1): query = .matching(names.first)
+        case (2, 0): query = .patterns
+        default: return nil
+        }
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.pubSub.onSubscribers(self, envelope.request, from: envelope.sender, &node.context)
+    }
+}
+
+/// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
+struct SubscribersReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.subscribersReply
+
+    var counts: [[UInt8]: Int]
+
+    /// Maximum body size in bytes. Names that do not fit are omitted.
+    private static let maxBodySize = 16 << 20
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 64)
+        for (name, count) in counts.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) })
+        where body.bytes.count + name.count + 16 < Self.maxBodySize {
+            body.write(uint16Prefixed: name)
+            body.write(UInt64(count))
+        }
+        return body.bytes
+    }
+
+    init(_ counts: [[UInt8]: Int]) { self.counts = counts }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        counts = [:]
+        while reader.remaining > 0 {
+            guard let name = reader.readUInt16Prefixed(), let count = reader.readUInt64() else {
+                return nil
+            }
+            counts[Array(name)] = Int(clamping: count)
+        }
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.pubSub.onSubscribersReply(
+            self, envelope.request, from: envelope.sender, &node.context)
+    }
+}
+
+/// A PUBSUB command that is waiting for the subscriber counts of other nodes.
+struct PendingSubscribersQuery {
+    let request: RequestID
+    let query: SubscribersQuery
+    var waiting: Set<NodeID>
+    var counts: [[UInt8]: Int]
+
+    var reply: CommandReply {
+        switch query {
+        case .channels(let names):
+            .array(
+                names.flatMap { [Self.reply($0), .integer(Int64(counts[$0] ?? 0))] })
+        case .matching:
+            .array(
+                counts.keys.sorted { $0.lexicographicallyPrecedes($1) }.map(Self.reply))
+        case .patterns: .integer(Int64(counts.count))
+        }
+    }
+
+    /// The channel name as a reply, without the internal shard prefix.
+    private static func reply(_ channel: [UInt8]) -> CommandReply {
+        let prefix = Subscriptions.shardPrefix
+        return .bytes(
+            channel.starts(with: prefix) ? Array(channel.dropFirst(prefix.count)) : channel)
+    }
+}
+
+extension PubSub {
+    package mutating func pollSubscribers(
+        _ query: SubscribersQuery, _ request: RequestID, _ context: inout NodeContext
+    ) {
+        let requestID = context.nextID()
+        let message = SubscribersMessage(query)
+        let peers = reachableMembers(context).filter {
+            context.send(message, requestID, to: $0) && !context.isUnresponsive($0)
+        }
+        let poll = PendingSubscribersQuery(
+            request: request, query: query, waiting: Set(peers),
+            counts: subscriptions.counts(query))
+        guard !peers.isEmpty, pendingQueries.count < context.limits.maxPendingOperations else {
+            return context.reply(.atomic(poll.reply, .zero), to: request)
+        }
+        pendingQueries[requestID] = poll
+        context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)
+    }
+
+    func onSubscribers(
+        _ message: SubscribersMessage, _ requestID: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
+    ) {
+        let reply = SubscribersReplyMessage(subscriptions.counts(message.query))
+        _ = context.send(reply, requestID, to: peer)
+    }
+
+    mutating func onSubscribersReply(
+        _ message: SubscribersReplyMessage, _ requestID: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
+    ) {
+        guard pendingQueries[requestID]?.waiting.remove(peer) != nil else { return }
+        pendingQueries[requestID]?.counts.merge(message.counts, uniquingKeysWith: +)
+        if pendingQueries[requestID]?.waiting.isEmpty == true { finish(requestID, &context) }
+    }
+}

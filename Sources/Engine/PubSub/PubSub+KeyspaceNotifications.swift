@@ -1,0 +1,101 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Keyspace notifications. Subscribers to channels such as `__keyevent@0__:expired` are notified of
+/// keys written, deleted or expired on any node.
+extension PubSub {
+    /// Internal channel on which a node announces that it has subscribers to keyspace
+    /// notifications. A non-empty payload requests write events as well as deletions and
+    /// expirations.
+    private static let interestChannel = Array("\0keys".utf8)
+    /// How long peers honour an announcement, and how often it is repeated.
+    private static let interestTTL = Duration.seconds(15)
+    private static let interestInterval = Duration.seconds(5)
+
+    mutating func subscribe(
+        _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8],
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let before = subscriptions.keyEventFilter
+        subscriptions.add(kind, name, of: client)
+        guard subscriptions.keyEventFilter > before else { return }
+        let wanted = max(replica.store.keyspaceEvents.filter, subscriptions.keyEventFilter)
+        replica.collectKeyEvents(wanted)
+        nextInterestAnnouncement = .start
+        announceInterest(&context)
+    }
+
+    private mutating func announceInterest(_ context: inout NodeContext) {
+        guard subscriptions.keyEventFilter > .none, nextInterestAnnouncement <= context.now.instant
+        else { return }
+        nextInterestAnnouncement = context.now.instant + Self.interestInterval
+        publish(
+            subscriptions.keyEventFilter == .all ? [1] : [], to: Self.interestChannel, nil, &context
+        )
+    }
+
+    /// Records a peer's interest in keyspace notifications. Returns true if the message was such an
+    /// announcement, which is not delivered to clients.
+    mutating func handleInterest(
+        _ message: PublishMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard message.channel == Self.interestChannel else { return false }
+        peerInterestUntil = context.now.instant + Self.interestTTL
+        if !message.payload.isEmpty { peerWriteInterestUntil = peerInterestUntil }
+        replica.collectKeyEvents(keyEventFilter(context))
+        return true
+    }
+
+    private func keyEventFilter(_ context: borrowing NodeContext) -> KeyspaceEventBuffer.Filter {
+        let now = context.now.instant
+        let others: KeyspaceEventBuffer.Filter =
+            now < peerWriteInterestUntil ? .all : now < peerInterestUntil ? .removals : .none
+        return max(subscriptions.keyEventFilter, others)
+    }
+
+    /// Publishes the keyspace events collected since the last call. Every owner collects them, but
+    /// only the partition's master publishes them.
+    mutating func publishKeyEvents(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        announceInterest(&context)
+        guard replica.store.keyspaceEvents.filter > .none else { return }
+        for event in replica.takeKeyEvents()
+        where context.master(of: event.partition, replica) == context.id {
+            publishKeyEvent(for: event.key.bytes, event.kind.name, &context)
+        }
+        replica.collectKeyEvents(keyEventFilter(context))
+    }
+
+    private mutating func publishKeyEvent(
+        for key: [UInt8], _ event: String, _ context: inout NodeContext
+    ) {
+        let database = Database.number(of: key)
+        guard let name = Database.name(of: key, in: database) else { return }
+        let event = Array(event.utf8)
+        let channel = Array("__keyspace@\(database)__:".utf8) + name
+        if channel.count <= TransactionContext.maxChannelLength {
+            publish(event, to: channel, nil, &context)
+        }
+        publish(name, to: Array("__keyevent@\(database)__:".utf8) + event, nil, &context)
+    }
+}
+
+extension KeyspaceEventBuffer.Kind {
+    /// The Redis event name. The actual command is not known here, so a write to a collection is
+    /// reported as the command that creates that type.
+    fileprivate var name: String {
+        switch self {
+        case .deleted: "del"
+        case .expired: "expired"
+        case .written(let type):
+            switch type.redisName {
+            case "hash": "hset"
+            case "list": "rpush"
+            case "set": "sadd"
+            case "zset": "zadd"
+            case "stream": "xadd"
+            default: "set"
+            }
+        }
+    }
+}

@@ -1,0 +1,60 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Carries a Pub/Sub message to a peer for delivery to its subscribers.
+struct PublishMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.publish
+
+    var channel: [UInt8]
+    var payload: [UInt8]
+
+    /// Encodes the length-prefixed channel, followed by the payload.
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: channel.count + payload.count + 2)
+        body.write(uint16Prefixed: channel)
+        body.write(raw: payload)
+        return body.bytes
+    }
+
+    init(channel: [UInt8], payload: [UInt8]) {
+        self.channel = channel
+        self.payload = payload
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let channel = reader.readUInt16Prefixed(),
+            let payload = reader.read(count: reader.remaining)
+        else { return nil }
+        self.init(channel: Array(channel), payload: Array(payload))
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.pubSub.onPublish(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+/// Reply to `PublishMessage` with the number of subscribers that received it.
+struct PublishReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.publishReply
+
+    var count: Int
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 8)
+        body.write(UInt64(count))
+        return body.bytes
+    }
+
+    init(_ count: Int) { self.count = count }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard body.count == 8 else { return nil }
+        count = Int(clamping: body.word(at: 0))
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.pubSub.onPublishReply(self, envelope.request, from: envelope.sender, &node.context)
+    }
+}

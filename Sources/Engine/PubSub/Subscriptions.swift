@@ -1,0 +1,144 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// A Pub/Sub message for one client that has subscribed to its channel or to a matching pattern.
+package struct PublishedMessage: Hashable, Sendable {
+    package var channel: [UInt8]
+    package var pattern: [UInt8]?
+    /// The message; nil in a client-side caching invalidation (CLIENT TRACKING), which tells the
+    /// client to flush its cache.
+    package var payload: [UInt8]?
+
+    package static let invalidation = PublishedMessage(
+        channel: Array("__redis__:invalidate".utf8), payload: nil)
+}
+
+/// The Pub/Sub subscriptions of this node's clients. Messages are delivered to current subscribers
+/// and never stored.
+package struct Subscriptions {
+    package enum Kind {
+        case channel, pattern
+        /// A shard channel (SSUBSCRIBE), which receives only SPUBLISH messages and matches no
+        /// pattern.
+        case shard
+    }
+
+    /// Internal prefix that distinguishes shard channels from ordinary channels, on all nodes.
+    package static let shardPrefix = Array("\0shard:".utf8)
+
+    /// Maximum number of subscriptions per client.
+    package static let maxPerClient = 10_000
+
+    private var channels: [[UInt8]: Set<UInt64>] = [:]
+    private var patterns: [[UInt8]: Set<UInt64>] = [:]
+    /// Maps each client that uses client-side caching to the connection that receives its
+    /// invalidations.
+    package var trackingClients: [UInt64: UInt64] = [:]
+    private var clients: [UInt64: [Kind: Set<[UInt8]>]] = [:]
+    /// The number of subscriptions to keyspace notifications, and how many of them need write
+    /// events as well as deletions and expirations.
+    private var keyspaceCount = 0
+    private var writeEventCount = 0
+
+    private static func isKeyspaceSubscription(_ kind: Kind, _ name: [UInt8]) -> Bool {
+        kind != .shard && name.starts(with: "__key".utf8)
+    }
+
+    private static func needsWriteEvents(_ name: [UInt8]) -> Bool {
+        let text = String(decoding: name.suffix(9), as: UTF8.self)
+        return !text.hasSuffix(":expired") && !text.hasSuffix(":del")
+    }
+
+    /// The keyspace events that this node's subscribers need.
+    var keyEventFilter: KeyspaceEventBuffer.Filter {
+        writeEventCount > 0 ? .all : keyspaceCount > 0 ? .removals : .none
+    }
+
+    /// The total number of a client's subscriptions.
+    package func count(of client: UInt64) -> Int {
+        clients[client]?.values.reduce(0) { $0 + $1.count } ?? 0
+    }
+
+    /// A client's shard subscriptions if `kind` is `shard`, otherwise all its other subscriptions:
+    /// clients count the two separately.
+    package func count(of client: UInt64, inGroupOf kind: Kind) -> Int {
+        let shards = clients[client]?[.shard]?.count ?? 0
+        return kind == .shard ? shards : count(of: client) - shards
+    }
+
+    package var channelCount: Int { channels.count }
+    package var patternCount: Int { patterns.count }
+
+    package func names(_ kind: Kind, of client: UInt64) -> [[UInt8]] {
+        (clients[client]?[kind] ?? []).sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
+    package mutating func add(_ kind: Kind, _ name: [UInt8], of client: UInt64) {
+        let isNew = clients[client, default: [:]][kind, default: []].insert(name).inserted
+        if isNew, Self.isKeyspaceSubscription(kind, name) {
+            keyspaceCount += 1
+            writeEventCount += Self.needsWriteEvents(name) ? 1 : 0
+        }
+        switch kind {
+        case .channel: channels[name, default: []].insert(client)
+        case .shard: channels[Self.shardPrefix + name, default: []].insert(client)
+        case .pattern: patterns[name, default: []].insert(client)
+        }
+    }
+
+    package mutating func remove(_ kind: Kind, _ name: [UInt8], of client: UInt64) {
+        if clients[client]?[kind]?.remove(name) != nil, Self.isKeyspaceSubscription(kind, name) {
+            keyspaceCount -= 1
+            writeEventCount -= Self.needsWriteEvents(name) ? 1 : 0
+        }
+        if count(of: client) == 0 { clients[client] = nil }
+        switch kind {
+        case .channel: Self.remove(client, from: &channels, name)
+        case .shard: Self.remove(client, from: &channels, Self.shardPrefix + name)
+        case .pattern: Self.remove(client, from: &patterns, name)
+        }
+    }
+
+    package mutating func removeAll(of client: UInt64) {
+        trackingClients[client] = nil
+        for kind in [Kind.channel, .pattern, .shard] {
+            for name in names(kind, of: client) { remove(kind, name, of: client) }
+        }
+    }
+
+    private static func remove(
+        _ client: UInt64, from table: inout [[UInt8]: Set<UInt64>], _ name: [UInt8]
+    ) {
+        table[name]?.remove(client)
+        if table[name]?.isEmpty == true { table[name] = nil }
+    }
+
+    /// The recipients of a message on `channel`: direct subscribers first, then pattern subscribers
+    /// with the matching pattern. The order is deterministic.
+    func subscribers(to channel: [UInt8]) -> [(client: UInt64, pattern: [UInt8]?)] {
+        var found: [(client: UInt64, pattern: [UInt8]?)] =
+            (channels[channel] ?? []).sorted().map { ($0, nil) }
+        guard !channel.starts(with: Self.shardPrefix) else { return found }
+        for pattern in patterns.keys.sorted(by: { $0.lexicographicallyPrecedes($1) })
+        where RedisGlob.matches(pattern[...], channel[...]) {
+            found += patterns[pattern]!.sorted().map { ($0, pattern) }
+        }
+        return found
+    }
+
+    /// The number of local subscribers to each channel or pattern that the query selects.
+    func counts(_ query: SubscribersQuery) -> [[UInt8]: Int] {
+        switch query {
+        case .channels(let names):
+            Dictionary(names.map { ($0, channels[$0]?.count ?? 0) }) { first, _ in first }
+        case .matching(let pattern):
+            channels.filter { name, _ in
+                let wantsShardChannels = pattern?.starts(with: Self.shardPrefix) == true
+                return name.starts(with: Self.shardPrefix) == wantsShardChannels
+                    && pattern.map { RedisGlob.matches($0[...], name[...]) } ?? true
+            }.mapValues(\.count)
+        case .patterns: patterns.mapValues(\.count)
+        }
+    }
+}

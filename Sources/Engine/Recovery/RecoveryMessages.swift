@@ -1,0 +1,177 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Requests one page of a partition's records for recovery. If the digests match at the first page,
+/// the peer sends no records.
+struct PullMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.pull
+
+    var partition: Partition
+    /// 0 for the first page; afterwards the `next` cursor of the previous reply.
+    var cursor: UInt64
+    var digest: PartitionDigest
+    /// The sender's purge horizon for the partition.
+    var horizon: PurgeHorizon
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 50)
+        body.write(partition.number)
+        body.write(cursor)
+        body.write(digest)
+        body.write(horizon)
+        return body.bytes
+    }
+
+    init(partition: Partition, cursor: UInt64, digest: PartitionDigest, horizon: PurgeHorizon) {
+        self.partition = partition
+        self.cursor = cursor
+        self.digest = digest
+        self.horizon = horizon
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard body.count == 50, let partition = reader.readPartition(),
+            let cursor = reader.readUInt64(), let digest = reader.readDigest(),
+            let horizon = reader.readHorizon()
+        else { return nil }
+        self.init(partition: partition, cursor: cursor, digest: digest, horizon: horizon)
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.recovery.handlePull(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+/// The eviction history of one partition: key hashes, each with the timestamp up to which that key
+/// was evicted, and a floor up to which any key may have been evicted.
+struct EvictionList {
+    var floor = HybridClock(rawValue: 0)
+    var entries: [(name: UInt64, clock: HybridClock)] = []
+
+    var latest: HybridClock { entries.map(\.clock).reduce(floor, max) }
+
+    static let entryBytes = 16
+    static let maxEntries = 16_384
+}
+
+/// One page of a partition, in reply to `PullMessage`. The body is a 56-byte header, 16 bytes per
+/// eviction entry (final reply only), and the concatenated records in their storage encoding. In
+/// the header's second word, bit 0 means that another page follows and bit 1 that the sender is
+/// recovering.
+struct PullReplyMessage: PeerMessage {
+    static let kind = PeerMessageKind.pullReply
+
+    /// Whether the digests matched, a page of records follows, or the sender does not own the
+    /// partition.
+    enum Status: UInt64 {
+        case equal = 0
+        case page = 1
+        case notOwner = 2
+    }
+
+    var status: Status
+    /// The cursor of the next page; nil on the last page.
+    var next: UInt64?
+    /// Whether the sender is recovering too, and so may lack writes that it acknowledged (R5).
+    var isRecovering: Bool
+    /// The sender's purge horizon for the partition.
+    var horizon: PurgeHorizon
+    var evictions: EvictionList
+
+    static let size = 56
+
+    func encoded(with records: [UInt8] = []) -> [UInt8] {
+        var body = ByteWriter(capacity: Self.size + records.count)
+        body.write(status.rawValue)
+        body.write(UInt64((next == nil ? 0 : 1) | (isRecovering ? 2 : 0)))
+        body.write(next ?? 0)
+        body.write(horizon)
+        body.write(evictions.floor.rawValue)
+        body.write(UInt64(evictions.entries.count))
+        for (name, clock) in evictions.entries {
+            body.write(name)
+            body.write(clock.rawValue)
+        }
+        body.write(raw: records)
+        return body.bytes
+    }
+
+    init(
+        _ status: Status, next: UInt64? = nil, isRecovering: Bool = false, horizon: PurgeHorizon,
+        evictions: EvictionList = EvictionList()
+    ) {
+        self.status = status
+        self.next = next
+        self.isRecovering = isRecovering
+        self.horizon = horizon
+        self.evictions = evictions
+    }
+
+    /// Decodes the message and returns it with the bytes of its records, which are not validated
+    /// here.
+    static func decode(
+        _ body: UnsafeRawBufferPointer
+    ) -> (message: PullReplyMessage, records: UnsafeRawBufferPointer)? {
+        guard body.count >= size, let status = Status(rawValue: body.word(at: 0)),
+            body.word(at: 8) <= 3, body.word(at: 32) <= body.word(at: 24)
+        else { return nil }
+        let horizon = PurgeHorizon(
+            limit: HybridClock(rawValue: body.word(at: 24)),
+            stable: HybridClock(rawValue: body.word(at: 32)))
+        let next = body.word(at: 8) & 1 == 1 ? body.word(at: 16) : nil
+        guard let (evictions, end) = decode(evictions: body) else { return nil }
+        return (
+            PullReplyMessage(
+                status, next: next, isRecovering: body.word(at: 8) & 2 == 2, horizon: horizon,
+                evictions: evictions),
+            UnsafeRawBufferPointer(rebasing: body[end...])
+        )
+    }
+
+    private static func decode(
+        evictions body: UnsafeRawBufferPointer
+    ) -> (list: EvictionList, end: Int)? {
+        let count = body.word(at: 48)
+        guard count <= EvictionList.maxEntries else { return nil }
+        let end = size + Int(count) * EvictionList.entryBytes
+        guard body.count >= end else { return nil }
+        var list = EvictionList(floor: HybridClock(rawValue: body.word(at: 40)))
+        for offset in stride(from: size, to: end, by: EvictionList.entryBytes) {
+            let clock = HybridClock(rawValue: body.word(at: offset + 8))
+            list.entries.append((body.word(at: offset), clock))
+        }
+        return (list, end)
+    }
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        node.recovery.handlePullReply(
+            body, envelope.request, from: envelope.sender, &node.context, &node.replica)
+        return true
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ digest: PartitionDigest) {
+        write(digest.count)
+        write(digest.low)
+        write(digest.high)
+    }
+}
+
+extension ByteReader {
+    mutating func readDigest() -> PartitionDigest? {
+        guard let count = readUInt64(), let low = readUInt64(), let high = readUInt64() else {
+            return nil
+        }
+        return PartitionDigest(count: count, low: low, high: high)
+    }
+
+    mutating func readPartition() -> Partition? {
+        guard let number = readUInt16(), Int(number) < Partition.count else { return nil }
+        return Partition(number: number)
+    }
+}

@@ -1,0 +1,161 @@
+package import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Serves replica reads and writes to clients that coordinate their own quorums (decisions 0008 and
+/// 0053).
+package struct DirectClientHandler {
+    /// The result of handling one frame.
+    package enum Progress: Equatable {
+        case done
+        /// This many requests of the frame have been served. The rest wait until the client has
+        /// read its replies.
+        case paused(after: Int)
+        /// The frame is malformed or is not a replica read or write. Nothing was executed.
+        case invalid
+    }
+
+    /// Batches the replies to one frame; empty between calls.
+    private let outbox = Outbox(limit: .max)
+
+    /// Processing of a frame pauses after this many bytes of replies (W6).
+    private static let maxReplyBytes = 1 << 20
+
+    /// Executes the requests of a frame synchronously and appends the replies to `output`.
+    ///
+    /// - Parameter completed: the count at which an earlier call for this frame paused.
+    func handle(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after completed: Int,
+        output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Progress {
+        context.observe(header.clock)
+        defer {
+            outbox.drain { output.append($0) }
+            replica.sendEvictionNotices(&context)
+        }
+        switch FrameKind(rawValue: header.kind) {
+        case .write:
+            guard
+                let reply = replica.replicaWrite(
+                    body, maxValueSize: context.limits.maxValueSize, &context)
+            else {
+                return .invalid
+            }
+            recordMetrics(reply, &context)
+            let header = context.header(
+                of: .writeReply, request: header.requestID, timestamp: context.clockForClients)
+            output.appendFrame(header, body: WriteReplyMessage(reply).encoded())
+            return .done
+        case .read:
+            guard let (wantsValue, key) = ReadMessage.decode(body) else { return .invalid }
+            read(key, header.requestID, wantsValue: wantsValue, &output, &context, &replica)
+            return .done
+        case .writeBatch: return handleWriteBatch(body, &context, &replica)
+        case .versionBatch:
+            return handleReadBatch(
+                body, wantingValues: false, after: completed, &output, &context, &replica)
+        case .readBatch:
+            return handleReadBatch(
+                body, wantingValues: true, after: completed, &output, &context, &replica)
+        default: return .invalid
+        }
+    }
+
+    private func handleWriteBatch(
+        _ body: UnsafeRawBufferPointer, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Progress {
+        var batch = replica.spareBatch.take()
+        defer { replica.spareBatch = batch }
+        guard batch.append(records: body, maxItems: ClientBatch.maxItems, for: replica.store)
+        else { return .invalid }
+        let timestamp = context.clockForClients
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: replica.store)
+            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
+            let fits = record.valueLength <= context.limits.maxValueSize
+            let reply = fits ? replica.mergeRemote(record, hash, &context) : .refused(.tooLarge)
+            recordMetrics(reply, &context)
+            if case .accepted = reply {
+                outbox.add(
+                    context.header(of: .writeBatchReply, timestamp: timestamp), .writeBatchReply, id
+                )
+            } else {
+                let header = context.header(of: .writeReply, request: id, timestamp: timestamp)
+                _ = outbox.append(header, WriteReplyMessage(reply).encoded())
+            }
+        }
+        return .done
+    }
+
+    private func handleReadBatch(
+        _ body: UnsafeRawBufferPointer, wantingValues: Bool, after completed: Int,
+        _ output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Progress {
+        var batch = replica.spareBatch.take()
+        defer { replica.spareBatch = batch }
+        guard
+            batch.append(
+                keys: body, wantingValues: wantingValues, maxItems: ClientBatch.maxItems,
+                for: replica.store)
+        else { return .invalid }
+        let (timestamp, limit) = (context.clockForClients, output.count + Self.maxReplyBytes)
+        for index in batch.indices.dropFirst(completed) {
+            guard output.count + outbox.count < limit else { return .paused(after: index) }
+            let (id, hash, key) = batch.item(index, in: replica.store)
+            let state = replica.appendBatchedReply(
+                id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox, &context
+            )
+            if let state {
+                if wantingValues { recordMetrics(state, &context) }
+            } else {
+                read(key, id, wantsValue: wantingValues, &output, &context, &replica)
+            }
+        }
+        return .done
+    }
+
+    /// Serves one read and replies in a separate frame.
+    private func read(
+        _ key: UnsafeRawBufferPointer, _ id: UInt64, wantsValue: Bool, _ output: inout IOBuffer,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let (body, reply) = replica.replicaRead(key, wantsValue: wantsValue, &context)
+        if wantsValue, let reply { recordMetrics(reply.state, &context) }
+        let header = context.header(of: .readReply, request: id, timestamp: context.clockForClients)
+        output.appendFrame(header, body: body)
+    }
+
+    private func recordMetrics(_ reply: WriteCoordinator.Reply, _ context: inout NodeContext) {
+        context.metrics.requests += 1
+        if case .accepted = reply { context.metrics.writes += 1 }
+    }
+
+    /// Counts a read. Only the owner that was asked for the value counts it, so each read is
+    /// counted once.
+    private func recordMetrics(_ state: ReplicaReadReply.State, _ context: inout NodeContext) {
+        context.metrics.requests += 1
+        if state == .value { context.metrics.hits += 1 } else { context.metrics.misses += 1 }
+    }
+}
+
+extension NodeContext {
+    /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far
+    /// ahead (V3).
+    @discardableResult
+    package mutating func observe(_ timestamp: UInt64) -> Bool {
+        clock.observe(HybridClock(rawValue: timestamp), at: now.wall)
+    }
+
+    /// The clock value sent to clients: the highest timestamp that this node has assigned or seen,
+    /// or the current time if that is later.
+    package var clockForClients: HybridClock { max(clock.latest, HybridClock(now.wall)) }
+}
+
+extension Node {
+    /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
+    /// the message is malformed.
+    package mutating func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {
+        defer { dispatchEvents() }
+        return handoff.storeHint(fromClient: body, &context, replica)
+    }
+}

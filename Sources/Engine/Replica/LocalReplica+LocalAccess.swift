@@ -1,0 +1,116 @@
+import GrepvineDistCore
+package import GrepvineStorage
+
+/// Synchronous GET and SET for the cases that need no other owner.
+extension LocalReplica {
+    /// The result of trying to serve a read from the local replica alone.
+    package enum LocalRead {
+        case value(RecordView)
+        case absent
+        /// The local replica is not enough; the caller must start a coordinated read.
+        case needsCoordinator
+    }
+
+    /// Reads a key if the consistency level needs no other owner. The returned record is valid
+    /// until the next mutation of the store.
+    mutating func readLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?,
+        _ context: inout NodeContext
+    ) -> LocalRead {
+        guard key.count > 0, key.count <= Key.maxLength,
+            canReadLocally(partition, level ?? context.configuration.readConsistency, context)
+        else { return .needsCoordinator }
+        guard let record = load(key, hash, &context), record.isLive(at: context.now.wall) else {
+            // `load` may have found a corrupt record and started recovery, so check again.
+            guard canReadLocally(partition, level ?? context.configuration.readConsistency, context)
+            else {
+                return .needsCoordinator
+            }
+            context.metrics.requests += 1
+            context.metrics.misses += 1
+            return .absent
+        }
+        context.metrics.requests += 1
+        context.metrics.hits += 1
+        return .value(record)
+    }
+
+    /// Whether the local replica alone satisfies the consistency level.
+    private func canReadLocally(
+        _ partition: Partition, _ level: Consistency, _ context: borrowing NodeContext
+    ) -> Bool {
+        if context.isSoleOwner { return true }
+        return (level == .one || context.isUnreplicated && context.time.isKnown)
+            && context.isOwner(of: partition) && partitions.countsForQuorum(partition)
+    }
+
+    /// Whether a GET or SET accesses the store immediately, so that prefetching pays off. Otherwise
+    /// the access happens after other owners have replied.
+    func accessesStoreImmediately(readingAt level: Consistency?, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        context.routes.ownerCount <= 1 || store.hasLargeRecords
+            || (level ?? context.configuration.readConsistency) == .one
+    }
+
+    /// The result of trying to apply a write to the local replica alone.
+    package enum LocalWrite {
+        case written
+        case overloaded
+        case needsCoordinator
+    }
+
+    /// Writes a value if this node is the only owner of the key.
+    mutating func writeLocally(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?,
+        _ context: inout NodeContext
+    ) -> LocalWrite {
+        guard key.count > 0, key.count <= Key.maxLength, value.count <= context.limits.maxValueSize
+        else {
+            return .needsCoordinator
+        }
+        guard context.isSoleOwner else {
+            return writeSingleReplica(key, partition, hash, value: value, expiry: expiry, &context)
+        }
+        let outcome = mergeAsSoleOwner(key, hash, value: value, expiry: expiry, &context)
+        switch outcome {
+        case .accepted, .identical:
+            context.metrics.requests += 1
+            context.metrics.writes += 1
+            return .written
+        case .overloaded:
+            context.metrics.requests += 1
+            context.metrics.overloaded += 1
+            return .overloaded
+        // The stored version came from a clock ahead of ours. The general path retries with a
+        // higher version (W2).
+        case .superseded, .evicted, .conflictingValue: return .needsCoordinator
+        }
+    }
+
+    /// Writes the only replica of a key in a multi-node cluster. Other nodes can run atomic
+    /// commands on the key, so the record goes through the usual horizon and promise checks.
+    private mutating func writeSingleReplica(
+        _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
+        value: UnsafeRawBufferPointer, expiry: WallTime?, _ context: inout NodeContext
+    ) -> LocalWrite {
+        guard context.isUnreplicated, context.isOwner(of: partition),
+            partitions.countsForQuorum(partition),
+            context.time.canAssignVersions, value.count <= WritePath.maxFastPathValueSize
+        else { return .needsCoordinator }
+        let source = RecordWriter.Source(
+            key: key, version: context.clock.next(at: context.now.wall), kind: .value,
+            expiry: expiry, contentType: .bytes, partition: partition, value: value)
+        let reply = withUnsafeTemporaryAllocation(byteCount: source.size, alignment: 8) { bytes in
+            let start = bytes.baseAddress.unsafelyUnwrapped
+            RecordWriter.write(source, at: start, withChecksum: false)
+            return merge(RecordView(start: start), hash, expected: nil, ballot: nil, &context)
+        }
+        // For any other reply, fall back to the general path, which assigns a new version.
+        guard reply == .accepted else { return .needsCoordinator }
+        context.metrics.requests += 1
+        context.metrics.writes += 1
+        return .written
+    }
+}

@@ -1,0 +1,60 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// The replica's side of outcome recovery, which determines whether a forwarded atomic command was
+/// applied after its proposer failed to reply.
+extension LocalReplica {
+    mutating func handleOutcomeQuery(
+        _ message: OutcomeQuery, for peer: NodeID, _ context: borrowing NodeContext
+    ) -> OutcomeReply {
+        let id = ForwardedCommandID(node: peer, requestID: message.requestID)
+        let partition = Partition(of: message.key)
+        guard context.isOwner(of: partition), partitions.countsForQuorum(partition) else {
+            return .unknown
+        }
+        replyCache.revoke(id, now: context.now.instant)
+        let cached = replyCache.reply(to: id)
+        guard let version = max(cached?.version ?? .zero, message.version ?? .zero).nonZero else {
+            return replyCache.isComplete(after: message.forwardedAt) ? .rejected : .unknown
+        }
+        guard let isAccepted = hasAccepted(version, on: message.key, partition) else {
+            return .unknown
+        }
+        guard isAccepted else { return .rejected }
+        return .accepted(
+            version, response: version == cached?.version ? cached?.response ?? [] : [])
+    }
+
+    /// Whether this replica stores or has stored the version; nil if its version history no longer
+    /// covers it.
+    func hasAccepted(_ version: Version, on key: Key, _ partition: Partition) -> Bool? {
+        let stored = key.bytes.withUnsafeBytes { bytes in
+            store.find(bytes, store.hash(of: bytes, partition: partition))?.version
+        }
+        return stored == version ? true : store.wasStored(version)
+    }
+
+    /// Caches the replies to forwarded commands that a proposer sends along with their resulting
+    /// record. Returns a rejection if one of the commands has been revoked by an outcome query and
+    /// the record is not known to have been stored here, since the command may be executed again.
+    mutating func cacheReplies(
+        _ replies: UnsafeRawBufferPointer, of record: RecordView, _ context: borrowing NodeContext
+    ) -> WriteCoordinator.Reply? {
+        guard !replies.isEmpty else { return nil }
+        if replyCache.isAnyRevoked(in: replies),
+            store.find(record.key, store.hash(of: record))?.version ?? .zero < record.version
+        {
+            switch store.wasStored(record.version) {
+            case true?: break
+            case false?: return .refused(.conflict)
+            case nil: return .supersededMayHaveHeld(record.version.successor(salt: 0))
+            }
+        }
+        replyCache.store(replies, of: record.version, now: context.now.instant)
+        return nil
+    }
+}
+
+extension Version {
+    fileprivate var nonZero: Version? { self == .zero ? nil : self }
+}

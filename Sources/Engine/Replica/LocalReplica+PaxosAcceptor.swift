@@ -1,0 +1,37 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// The Paxos acceptor role of a replica, for atomic commands and transactions (C2).
+extension LocalReplica {
+    /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
+    /// must be above the key's version and the purge horizon, so that it can also serve as a
+    /// fencing token. A recovering replica or a non-owner returns true without promising, because
+    /// its read reply does not count.
+    mutating func handlePrepare(
+        _ promise: PromiseMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
+        _ context: inout NodeContext
+    ) -> Bool {
+        let ballot = promise.ballot
+        guard context.isOwner(of: partition) else { return true }
+        guard context.clock.observe(ballot.clock, at: context.now.wall),
+            ballot.clock > readReply(key, partition, context).version.clock,
+            ballot.clock > horizons.horizon(of: partition)
+        else { return false }
+        guard partitions.countsForQuorum(partition) else { return true }
+        guard context.configuration.plantedBug != .forgottenPromises else { return true }
+        let hash = store.hash(of: key, partition: partition)
+        return recordPromise(promise, on: Key(Array(key)), hash, context)
+    }
+
+    /// Returns `.promised` if the outstanding promise blocks the record, or nil if the record can
+    /// be merged normally.
+    func promiseRejection(
+        _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
+    ) -> WriteCoordinator.Reply? {
+        guard record.version < promise, ballot != promise else { return nil }
+        let stored = store.find(record.key, hash)?.version ?? .zero
+        return stored >= record.version ? nil : .promised
+    }
+
+}

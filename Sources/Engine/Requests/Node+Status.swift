@@ -1,0 +1,156 @@
+package import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+
+/// Status reports about this node and its view of the cluster.
+extension Node {
+    /// The status of the topology's members and of other nodes known through gossip, sorted by ID.
+    package func members() -> [MemberStatus] {
+        var ids = Set(context.topology?.members.map(\.id) ?? [])
+        // Omit dead nodes that are not part of the topology.
+        ids.formUnion(
+            context.gossip.members.filter { context.topology == nil || $0.liveness.isLive }.map(
+                \.id))
+        return ids.sorted().map { status(of: $0) }
+    }
+
+    private func status(of node: NodeID) -> MemberStatus {
+        let seen = context.gossip.member(node)
+        let member = context.topology?.member(node)
+        let isSelf = node == context.id
+        var status = MemberStatus(
+            id: node, name: seen?.name ?? member?.name ?? "",
+            address: seen?.address ?? member?.address ?? context.configuration.address,
+            respPort: seen?.metadata.respPort ?? member?.respPort ?? 0,
+            httpPort: seen?.metadata.httpPort ?? member?.httpPort ?? 0,
+            zone: seen?.metadata.zone ?? member?.zone ?? "",
+            liveness: isSelf ? .alive : seen?.liveness ?? .dead,
+            incarnation: seen?.incarnation ?? 0,
+            bootEpoch: isSelf ? context.bootEpoch : seen?.bootEpoch ?? member?.bootEpoch ?? 0,
+            ownedPartitions: context.topology?.partitions(ownedBy: node).count ?? 0,
+            recoveringPartitions: isSelf
+                ? replica.recoveringCount : Int(seen?.metadata.recovering ?? 0))
+        status.accusers = seen?.accusers ?? 0
+        status.roundTripTime = seen?.roundTrip
+        status.requestLatency = context.peers[node]?.health.latency
+        status.isAvoided = context.peers[node]?.health.isBreakerOpen ?? false
+        status.clockOffset = isSelf ? context.time.skew : context.time.skew(of: node)
+        if let seen, seen.metadataVersion > 0 { status.protocolVersions = seen.metadata.protocols }
+        return status
+    }
+
+    func keyPlacement(of key: Key) -> Response {
+        guard let topology = context.topology else { return .failure(notReadyFailure) }
+        guard !key.bytes.isEmpty, key.bytes.count <= Key.maxLength else {
+            return .failure(NodeContext.invalidKeyLength(key.bytes.count))
+        }
+        let slot = Slot(of: key)
+        let owners = topology.owners(of: slot.partition)
+        return .explanation(
+            KeyPlacement(
+                key: key, slot: slot, partition: slot.partition, epoch: topology.epoch,
+                owners: owners.map { status(of: $0) }, route: route(to: owners)))
+    }
+
+    private func route(to owners: [NodeID]) -> String {
+        let read = context.configuration.readConsistency
+        let write = context.configuration.writeConsistency
+        let first =
+            owners.contains(context.id)
+            ? "this node owns the key and serves it" : "this node forwards requests"
+        let live = owners.filter { context.isReachable($0) }.count
+        return "\(first); \(live) of \(owners.count) owners are reachable; a read at"
+            + " \(read.rawValue) waits for \(read.repliesNeeded(of: owners.count)), a write at"
+            + " \(write.rawValue) goes to all and waits for"
+            + " \(write.repliesNeeded(of: owners.count))"
+    }
+
+    mutating func handleRepairRequest(_ request: RepairRequest) -> Response {
+        guard context.topology != nil else { return .failure(notReadyFailure) }
+        if let failure = antiEntropy.start(request, &context) { return .failure(failure) }
+        return .repair(repairReport(of: request.partition))
+    }
+
+    /// - Parameter partition: Nil to report on all partitions that this node shares with other
+    ///   nodes.
+    func repairReport(of partition: Partition?) -> RepairReport {
+        var report = antiEntropy.report(of: partition, context, replica)
+        report.hints = handoff.count
+        return report
+    }
+
+    /// A health summary for operators: the most important problem, if any, the key count and the
+    /// memory usage.
+    package var health: NodeHealth {
+        var health = NodeHealth()
+        let behind = replica.partitions.behindCount
+        health.problem =
+            notReadyReason.map { "not ready: \($0)" } ?? problem ?? connectivityWarning
+            ?? (behind > 0 ? "catching up: \(behind) partitions may be missing writes" : nil)
+        health.keys = replica.store.liveKeys
+        health.memory = replica.store.usedBytes
+        health.memoryLimit = replica.store.maxUsedBytes
+        health.evicts = context.limits.eviction != .noeviction
+        return health
+    }
+
+    /// A warning about members that gossip reports as alive, but that this node has not heard from
+    /// for five seconds; nil if there are none.
+    private var connectivityWarning: String? {
+        let (now, threshold) = (context.now.instant, Duration.seconds(5))
+        let unreachable = context.peers.all.filter { peer in
+            guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {
+                return false
+            }
+            return peer.isConnected
+                ? clockSync.isUnresponsive(peer.id, for: threshold, now: now)
+                : now - peer.disconnectedAt > threshold
+        }
+        guard !unreachable.isEmpty else { return nil }
+        return "does not reach \(unreachable.map(\.name).shortList), although other members do:"
+            + " check the network between them before stopping another node"
+    }
+
+    /// Whether any read, write or atomic command is still waiting for its outcome.
+    package var hasRequestsInFlight: Bool {
+        reads.count > 0 || writes.hasWaitingClients || atomicCommands.hasRequestsInFlight
+    }
+
+    /// The reason why the node is not ready to serve requests; nil if it is ready.
+    package var notReadyReason: String? {
+        if context.topology == nil { return notReadyFailure.message }
+        if !context.time.isKnown, !context.isSoleOwner {
+            return "synchronising its clock with the other members"
+        }
+        if replica.recoveringCount > 0 {
+            return "recovering \(replica.recoveringCount) partitions from their other owners"
+        }
+        return quorumLossReason
+    }
+
+    /// Describes the loss of quorum; nil if this node reaches a majority of the nodes that own its
+    /// partitions, counting itself.
+    private var quorumLossReason: String? {
+        guard let topology = context.topology, let position = topology.position(of: context.id)
+        else {
+            return nil
+        }
+        var owners = Set<UInt16>()
+        if topology.members.count == topology.ownersPerPartition {
+            owners = Set(0..<UInt16(topology.members.count))
+        } else {
+            for partition in Partition.all {
+                let indexes = topology.ownerIndexes(of: partition)
+                if indexes.contains(UInt16(position)) { owners.formUnion(indexes) }
+            }
+        }
+        var missing: [String] = []
+        for owner in owners.sorted() where !context.isReachable(topology.members[Int(owner)].id) {
+            missing.append(context.name(of: topology.members[Int(owner)].id))
+        }
+        let reached = owners.count - missing.count
+        guard reached * 2 <= owners.count else { return nil }
+        return "reaches \(reached) of the \(owners.count) owners of its partitions, and needs more"
+            + " than half; missing \(missing.shortList)"
+    }
+}

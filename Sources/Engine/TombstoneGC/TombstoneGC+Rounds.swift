@@ -1,0 +1,163 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Tombstone GC rounds. Each owner of a partition raises its purge horizon and rejects older
+/// writes. The owners then reconcile their records below the horizon, and purge the tombstones once
+/// their digests match (T2–T4).
+extension TombstoneGC {
+    /// Starts queued rounds, up to `maxRounds` at a time. Rounds without other participants
+    /// complete synchronously, so each call scans a bounded number of keys and leaves the rest to
+    /// the next sweep, to avoid stalling clients.
+    mutating func startRounds(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        var scannedKeys = 0
+        while rounds.count < Self.maxRounds,
+            scannedKeys < context.configuration.repair.purgeScanLimit,
+            let partition = queue.popLast()
+        {
+            guard replica.state(of: partition, context).countsForQuorum,
+                let participants = participants(of: partition, context),
+                limit > replica.horizons[partition].stable
+            else { continue }
+            scannedKeys += replica.store.keys(in: partition)
+            startRound(of: partition, with: participants, &context, &replica)
+        }
+    }
+
+    private mutating func startRound(
+        of partition: Partition, with participants: [NodeID], _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let includesAllOwners = participants.count == context.topology?.ownersPerPartition
+        rounds[partition] = Round(
+            limit: includesAllOwners ? limit : limit.partialLimit(round: context.nextID()),
+            participants: participants, deadline: context.now.instant)
+        propose(partition, &context, &replica)
+    }
+
+    /// Asks the other participants to raise their horizons and reply with their digests.
+    private mutating func propose(
+        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var round = rounds[partition], replica.state(of: partition, context).countsForQuorum
+        else {
+            return abandon(partition, &context)
+        }
+        let others = round.participants.filter { $0 != context.id }
+        round.digest = replica.joinPurgeRound(for: partition, upTo: round.limit)
+        round.request = context.nextID()
+        round.waiting = Set(others)
+        round.differs = false
+        round.isAwaitingAcks = true
+        round.deadline = context.now.instant + context.timeouts.operation
+        rounds[partition] = round
+        let message = HorizonProposeMessage(partition, round.limit)
+        for owner in others {
+            _ = context.send(message, round.request, to: owner)
+        }
+        advanceRound(partition, &context, &replica)
+    }
+
+    /// Joins a round as a participant. The horizon is raised before the digest is computed.
+    mutating func handlePropose(
+        _ message: HorizonProposeMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        var digest: PartitionDigest?
+        let partition = message.partition
+        if replica.state(of: partition, context).countsForQuorum,
+            context.clock.observe(message.limit, at: context.now.wall)
+        {
+            digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
+        }
+        _ = context.send(HorizonAckMessage(digest), request, to: peer)
+    }
+
+    mutating func handleAck(
+        _ message: HorizonAckMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard
+            let partition = rounds.first(where: { $0.value.request == request })?.key,
+            var round = rounds[partition], round.isAwaitingAcks,
+            round.waiting.remove(peer) != nil
+        else { return }
+        if let digest = message.digest {
+            if digest != round.digest {
+                round.differs = true
+                context.markDirty(partition, at: peer)
+            }
+            rounds[partition] = round
+            advanceRound(partition, &context, &replica)
+        } else {
+            abandon(partition, &context)
+            // The peer is recovering. It will adopt the round's result when it copies the
+            // partition.
+            let remaining = round.participants.filter { $0 != peer }
+            if allowsPartialRound(remaining.count, context) {
+                startRound(of: partition, with: remaining, &context, &replica)
+            }
+        }
+        startRounds(&context, &replica)
+    }
+
+    /// Completes the round once all participants have replied, or schedules a retry if their
+    /// digests differ. The caller starts the next round, so that many synchronous rounds run in a
+    /// loop instead of recursing.
+    private mutating func advanceRound(
+        _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var round = rounds[partition], round.waiting.isEmpty else { return }
+        if round.differs {
+            // Give anti-entropy time to reconcile the owners, then propose again.
+            round.isAwaitingAcks = false
+            round.deadline = context.now.instant + context.configuration.repair.gracePeriod * 3
+            rounds[partition] = round
+            return
+        }
+        rounds[partition] = nil
+        context.metrics.tombstoneGC.completedRounds += 1
+        if !round.limit.isFullRoundLimit { context.metrics.tombstoneGC.partialRounds += 1 }
+        let message = HorizonStableMessage(partition, round.limit)
+        for owner in round.participants where owner != context.id {
+            _ = context.send(message, context.nextID(), to: owner)
+        }
+        replica.completePurgeRound(partition, upTo: round.limit, &context)
+    }
+
+    /// Abandons rounds whose replies are overdue, and retries rounds whose wait for anti-entropy
+    /// has ended.
+    mutating func handleRoundTimeouts(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard inProgressCount > 0 else { return }
+        let due = rounds.filter { $0.value.deadline <= context.now.instant }.keys
+        for partition in due.sorted(by: { $0.number < $1.number }) {
+            guard let round = rounds[partition], !round.isAwaitingAcks, round.retriesLeft > 0,
+                round.participants.allSatisfy({ context.isReachable($0) })
+            else {
+                abandon(partition, &context)
+                continue
+            }
+            rounds[partition]?.retriesLeft -= 1
+            propose(partition, &context, &replica)
+        }
+        startRounds(&context, &replica)
+    }
+
+    /// Abandons a round. Horizons that were already raised stay raised, which is safe; the next
+    /// round raises them further.
+    private mutating func abandon(_ partition: Partition, _ context: inout NodeContext) {
+        guard rounds.removeValue(forKey: partition) != nil else { return }
+        context.metrics.tombstoneGC.abandonedRounds += 1
+    }
+}
+
+/// Fault injection for the simulator.
+extension TombstoneGC {
+    /// Planted bug: purges tombstones by age, without agreement among the owners.
+    mutating func purgeByAge(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        let limit = HybridClock(context.now.wall + .seconds(-1))
+        for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
+            replica.purgeWithoutAgreement(partition, upTo: limit)
+        }
+    }
+}

@@ -1,0 +1,59 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Coordinates tombstone garbage collection for the partitions of which this node is the first
+/// reachable owner. Tombstones are purged only below a horizon that the owners have agreed on
+/// (T1–T4, decision 0015).
+struct TombstoneGC {
+    /// One attempt to advance a partition's stable point to `limit`.
+    struct Round {
+        let limit: HybridClock
+        /// The owners that must agree, including this node.
+        let participants: [NodeID]
+        /// The request ID of the outstanding proposal.
+        var request: UInt64 = 0
+        /// This node's digest at the time of the proposal. Every ack is compared with this
+        /// snapshot: the live digest keeps changing, so matching it would not show that the
+        /// participants match each other.
+        var digest = PartitionDigest.empty
+        /// The participants that have not replied yet, and whether any reply had a different
+        /// digest.
+        var waiting: Set<NodeID> = []
+        var differs = false
+        var retriesLeft = 6
+        /// When to retry or abandon the round.
+        var deadline: Instant
+        var isAwaitingAcks = true
+    }
+
+    /// An outstanding request to all live members for their watermarks.
+    struct WatermarkPoll {
+        let request: UInt64
+        var waiting: Set<NodeID>
+        var lowest: HybridClock
+        let deadline: Instant
+    }
+
+    var rounds: [Partition: Round] = [:]
+    var poll: WatermarkPoll?
+    /// Partitions waiting for a round with `limit`. The last element goes next.
+    var queue: [Partition] = []
+    var limit = HybridClock(rawValue: 0)
+    /// The time of the next regular poll, and of the next poll under memory pressure.
+    var nextPoll: Instant
+    var nextEarlyPoll: Instant
+    /// The memory pressure from tombstones at the last check.
+    var pressure = TombstonePressure.none
+    /// The time at which each unreachable member was first seen to be unreachable.
+    var unreachableSince: [NodeID: Instant] = [:]
+    /// Unreachable members that rounds no longer wait for.
+    var excluded: Set<NodeID> = []
+
+    /// Maximum number of concurrent rounds.
+    static let maxRounds = 8
+
+    init(now: Instant) { (nextPoll, nextEarlyPoll) = (now, now) }
+
+    /// Number of running and queued rounds.
+    var inProgressCount: Int { rounds.count + queue.count }
+}

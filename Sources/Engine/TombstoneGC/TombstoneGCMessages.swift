@@ -1,0 +1,191 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Asks a member for its watermark: the timestamp below which it has no writes in flight.
+struct WatermarkMessage: EmptyMessage {
+    static let kind = PeerMessageKind.watermark
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        let reply = WatermarkReplyMessage(node.watermark)
+        _ = node.context.send(reply, envelope.request, to: envelope.sender)
+    }
+}
+
+/// Carries the sender's watermark. Every write that the sender coordinated below this timestamp has
+/// reached all of its owners (T1).
+struct WatermarkReplyMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.watermarkReply
+
+    var watermark: HybridClock
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 8)
+        body.write(watermark.rawValue)
+        return body.bytes
+    }
+
+    init(_ watermark: HybridClock) { self.watermark = watermark }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard body.count == 8 else { return nil }
+        watermark = HybridClock(rawValue: body.word(at: 0))
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.tombstoneGC.handleWatermarkReply(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+/// Starts a tombstone GC round. The receiver raises the partition's purge horizon to `limit` and
+/// replies with a digest of its records up to that timestamp (T2).
+struct HorizonProposeMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.horizonPropose
+
+    var partition: Partition
+    var limit: HybridClock
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 10)
+        body.write(partition.number)
+        body.write(limit.rawValue)
+        return body.bytes
+    }
+
+    init(_ partition: Partition, _ limit: HybridClock) {
+        self.partition = partition
+        self.limit = limit
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard body.count == 10, let partition = reader.readPartition(),
+            let limit = reader.readUInt64()
+        else { return nil }
+        self.init(partition, HybridClock(rawValue: limit))
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.tombstoneGC.handlePropose(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+/// Reply to `HorizonProposeMessage`: the digest of the sender's records up to the round's limit, or
+/// nil if the sender cannot take part.
+struct HorizonAckMessage: DecodedMessage, Equatable {
+    static let kind = PeerMessageKind.horizonAck
+
+    var digest: PartitionDigest?
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 25)
+        body.write(UInt8(digest == nil ? 0 : 1))
+        if let digest { body.write(digest) }
+        return body.bytes
+    }
+
+    init(_ digest: PartitionDigest?) { self.digest = digest }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        switch reader.readUInt8() {
+        case 0: digest = nil
+        case 1:
+            guard let digest = reader.readDigest() else { return nil }
+            self.digest = digest
+        default: return nil
+        }
+        guard reader.remaining == 0 else { return nil }
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.tombstoneGC.handleAck(
+            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+/// Completes a tombstone GC round: all participants hold the same records up to the round's limit,
+/// so they may purge the tombstones below it (T4). Encoded like `HorizonProposeMessage`.
+struct HorizonStableMessage: DecodedMessage {
+    static let kind = PeerMessageKind.horizonStable
+
+    var round: HorizonProposeMessage
+
+    init(_ partition: Partition, _ limit: HybridClock) {
+        round = HorizonProposeMessage(partition, limit)
+    }
+
+    func encoded() -> [UInt8] { round.encoded() }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard let round = HorizonProposeMessage(decoding: body) else { return nil }
+        self.round = round
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.replica.completePurgeRound(round.partition, upTo: round.limit, &node.context)
+    }
+}
+
+/// The sender's purge horizons for a set of partitions. Partitions without a horizon may be
+/// omitted.
+struct HorizonList: Equatable {
+    var entries: [(partition: Partition, horizon: PurgeHorizon)] = []
+
+    static let entryBytes = 18
+
+    static func == (left: Self, right: Self) -> Bool {
+        left.entries.elementsEqual(right.entries, by: ==)
+    }
+
+    subscript(partition: Partition) -> PurgeHorizon {
+        entries.first { $0.partition == partition }?.horizon ?? .none
+    }
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(UInt16(entries.count))
+        for (partition, horizon) in entries {
+            writer.write(partition.number)
+            writer.write(horizon)
+        }
+    }
+
+    init(_ partition: Partition, _ horizon: PurgeHorizon) { entries = [(partition, horizon)] }
+
+    init(_ partitions: some Sequence<Partition>, in table: HorizonTable) {
+        for partition in partitions where table[partition] != .none {
+            entries.append((partition, table[partition]))
+        }
+    }
+
+    init?(reading reader: inout ByteReader) {
+        guard let count = reader.readUInt16(), Int(count) <= Partition.count,
+            reader.remaining >= Int(count) * Self.entryBytes
+        else { return nil }
+        for _ in 0..<count {
+            guard let partition = reader.readPartition(), let horizon = reader.readHorizon()
+            else { return nil }
+            entries.append((partition, horizon))
+        }
+    }
+}
+
+extension ByteWriter {
+    mutating func write(_ horizon: PurgeHorizon) {
+        write(horizon.limit.rawValue)
+        write(horizon.stable.rawValue)
+    }
+}
+
+extension ByteReader {
+    /// Decodes a purge horizon. Returns nil if the input is truncated or the stable point is above
+    /// the horizon.
+    mutating func readHorizon() -> PurgeHorizon? {
+        guard let fence = readUInt64(), let stable = readUInt64(), stable <= fence else {
+            return nil
+        }
+        return PurgeHorizon(
+            limit: HybridClock(rawValue: fence), stable: HybridClock(rawValue: stable))
+    }
+}

@@ -1,0 +1,131 @@
+import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+import GrepvineTransport
+
+/// Discovery and adoption of newer topologies (P4).
+extension ClusterFormation {
+    /// Whether `new` is a newer topology of this node's cluster that includes this node.
+    mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
+        if let current = context.topology {
+            guard new.clusterID == current.clusterID else {
+                context.log(
+                    .error, "foreign-cluster",
+                    [
+                        "localID": .text("\(current.clusterID)"),
+                        "remoteID": .text("\(new.clusterID)"),
+                    ])
+                return false
+            }
+            guard new.epoch > current.epoch else { return false }
+        }
+        guard new.cluster == context.configuration.cluster else { return false }
+        guard new.position(of: context.id) != nil else {
+            observeCluster(new, &context)
+            return false
+        }
+        return true
+    }
+
+    /// Replaces the topology by one that `accepts` has approved.
+    mutating func adopt(
+        _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        context.topology = new
+        context.isSoleOwner = new.members.count == 1
+        if context.isSoleOwner { replica.partitions.endWaitForTime() }
+        self = ClusterFormation(generator: generator)
+        context.time.members = new.members.count
+        context.time.evaluate(at: context.now.instant)
+        context.persist()
+        context.log(
+            .info, "topology-adopted",
+            ["epoch": .count(Int(clamping: new.epoch)), "members": .count(new.members.count)])
+        context.gossip.pin(new.members.map(\.id))
+        context.gossip.restoreMembers(
+            new.members.map(Self.placeholderUpdate), now: context.now.instant)
+        if new.epoch > context.gossip.members.map(\.metadata.topologyEpoch).max() ?? 0 {
+            context.gossip.broadcast(
+                .topology, TopologyAnnouncement(new).encoded, now: context.now.instant)
+        }
+        context.updatePeers()
+        if !context.isSoleOwner, !replica.store.hasVersionHistory {
+            // A previous boot may have accepted timestamps that were ahead of the current time
+            // (V3). No previous boot exists if this boot formed the cluster.
+            let isFirst = new.epoch == 1 && new.member(context.id)?.bootEpoch == context.bootEpoch
+            if isFirst {
+                replica.startHistory(after: HybridClock(rawValue: 0))
+            } else if replica.partitions.hasTopology {
+                // This node was the only member until now, so it has seen every write.
+                replica.startHistory(after: context.clock.latest)
+            } else {
+                replica.startHistoryAfterRestart(context)
+            }
+        }
+    }
+
+    /// A membership update that marks a member as dead until gossip hears from it. Dead members are
+    /// still probed at their last address, so halves of a cluster that started apart find each
+    /// other (S3).
+    static func placeholderUpdate(_ member: Member) -> MembershipUpdate {
+        MembershipUpdate(
+            id: member.id, name: member.name, address: member.address,
+            state: MemberState(bootEpoch: 0, incarnation: 0, liveness: .dead))
+    }
+
+    /// Requests the topology from each live member that gossips a newer one.
+    mutating func pullNewerTopology(_ context: inout NodeContext) {
+        for member in context.gossip.members
+        where member.id != context.id && member.liveness == .alive {
+            let theirs = member.metadata.clusterID
+            guard theirs != NodeID.none else { continue }
+            if let topology = context.topology {
+                guard theirs == topology.clusterID, member.metadata.topologyEpoch > topology.epoch
+                else { continue }
+            }
+            pullTopology(from: member.id, &context)
+        }
+    }
+
+    mutating func pullTopology(from peer: NodeID, _ context: inout NodeContext) {
+        let lastPull = lastPullAt[peer] ?? .start
+        guard context.peers[peer]?.isConnected == true,
+            context.now.instant >= lastPull + context.timeouts.retry
+        else { return }
+        lastPullAt[peer] = context.now.instant
+        _ = context.send(TopologyPullMessage(), context.nextID(), to: peer)
+    }
+
+    /// Allows an immediate new topology request to the peer, after it has replied or disconnected.
+    mutating func stopWaiting(for peer: NodeID) { lastPullAt[peer] = nil }
+
+    /// Pulls the topology from a member that announces a newer epoch.
+    mutating func onTopologyAnnouncement(
+        _ announcement: TopologyAnnouncement, from peer: NodeID, _ context: inout NodeContext
+    ) {
+        guard let topology = context.topology, announcement.clusterID == topology.clusterID,
+            announcement.epoch > topology.epoch
+        else { return }
+        pullTopology(from: peer, &context)
+    }
+
+    /// Refreshes the metadata that this node gossips about itself.
+    func updateMetadata(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        var metadata = context.gossip.metadata
+        metadata.respPort = context.configuration.respPort
+        metadata.httpPort = context.configuration.httpPort
+        metadata.zone = context.configuration.zone
+        metadata.host = context.configuration.host
+        metadata.weight = context.configuration.weight
+        metadata.minProtocolVersion = ProtocolVersion.supported.lowerBound
+        metadata.maxProtocolVersion = ProtocolVersion.supported.upperBound
+        metadata.clusterID = context.topology?.clusterID ?? NodeID.none
+        metadata.topologyEpoch = context.topology?.epoch ?? 0
+        metadata.topologyDigest = context.topology?.digest ?? 0
+        metadata.viewDigest = view
+        metadata.recovering = UInt16(
+            max(replica.recoveringCount, replica.partitions.waitsForTime ? 1 : 0))
+        guard metadata != context.gossip.metadata else { return }
+        context.gossip.update(metadata: metadata, now: context.now.instant)
+    }
+}

@@ -1,0 +1,135 @@
+import GrepvineDistCore
+import GrepvineGossip
+
+/// Forms a new cluster, or finds and joins an existing one (P5).
+///
+/// Methods that produce a topology return it; `Node.adopt` applies it to the affected components.
+struct ClusterFormation {
+    /// Generates new cluster IDs, and the seed with which the node restarts as a replacement.
+    var generator: SeededGenerator
+    /// Hash of the IDs of all visible nodes without a topology; 0 until the expected number is
+    /// visible. Nodes that gossip the same hash see one another.
+    var view: UInt64 = 0
+    /// When the topology was last requested from each peer.
+    var lastPullAt: [NodeID: Instant] = [:]
+    /// The topology of a cluster that was formed without this node.
+    var foreignTopology: Topology?
+    /// When enough nodes to form a cluster became visible.
+    var enoughNodesSince: Instant?
+    /// The latest diagnoses of unresponsive seeds.
+    var seedDiagnoses: [SeedDiagnosis] = []
+    /// Whether the last status was that of a non-member, and when to log the status again.
+    var statusLog: (isOutside: Bool, again: Instant)?
+
+    /// How long the expected nodes wait for unresponsive seeds before they form a cluster without
+    /// them.
+    private static let seedGracePeriod = Duration.seconds(5)
+
+    /// Forms a single-node cluster if no seeds are configured.
+    mutating func formAlone(_ context: inout NodeContext) -> Topology? {
+        context.configuration.seeds.isEmpty ? form([context.ownMember], &context) : nil
+    }
+
+    /// Forms the cluster if the expected number of nodes see one another and this node has the
+    /// lowest ID. Does nothing if a visible node already belongs to a cluster.
+    mutating func formIfReady(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> Topology?
+    {
+        guard context.topology == nil, let expected = context.configuration.expectedNodes else {
+            return nil
+        }
+        let others = context.gossip.members.filter { $0.id != context.id && $0.liveness == .alive }
+        guard others.allSatisfy({ $0.metadata.clusterID == NodeID.none }) else { return nil }
+        let ids = (others.map(\.id) + [context.id]).sorted()
+        view = ids.count >= expected ? Self.view(of: ids) : 0
+        updateMetadata(&context, replica)
+        enoughNodesSince = view == 0 ? nil : enoughNodesSince ?? context.now.instant
+        guard view != 0, ids.first == context.id,
+            others.allSatisfy({ $0.metadata.viewDigest == view }), !waitsForSeeds(context)
+        else { return nil }
+        let members = [context.ownMember] + others.map { Member($0) }
+        return form(members.sorted { $0.id < $1.id }, &context)
+    }
+
+    /// Whether to keep waiting for unresponsive seeds. They get a grace period because most nodes
+    /// cannot join once the cluster is formed.
+    private func waitsForSeeds(_ context: borrowing NodeContext) -> Bool {
+        guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
+        else {
+            return false
+        }
+        return !context.gossip.unreachableSeeds.isEmpty
+    }
+
+    /// Admits one more node if the member count is even and below the replication factor. Every key
+    /// gains an owner, none loses one and the quorum size is unchanged, so old and new quorums
+    /// intersect and no transition phase is needed.
+    ///
+    /// Only the first member decides, and only while all members are up, because the new node might
+    /// otherwise be a replacement for one of them.
+    func admitMemberIfReady(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> Topology?
+    {
+        guard let topology = context.topology, topology.members.count < topology.replicas,
+            topology.members.count.isMultiple(of: 2), topology.members[0].id == context.id,
+            replica.recoveringCount == 0,
+            topology.members.allSatisfy({
+                context.isReachable($0.id) && context.gossip.member($0.id)?.metadata.recovering == 0
+            })
+        else { return nil }
+        let aliveBefore = context.now.instant - context.configuration.gossip.probeInterval * 2
+        let newcomer = context.gossip.members.first {
+            $0.liveness == .alive && $0.since <= aliveBefore && $0.metadataVersion > 0
+                && $0.metadata.clusterID == NodeID.none && topology.member($0.id) == nil
+        }
+        guard let newcomer else { return nil }
+        var member = Member(newcomer)
+        // Boot epoch 0 matches no boot of the new member, so it recovers before it counts towards a
+        // quorum (R5).
+        member.bootEpoch = 0
+        context.log(
+            .info, "member-admitted",
+            ["member": .text(member.name), "id": .of(member.id), "address": .of(member.address)])
+        return topology.changing(members: topology.members + [member])
+    }
+
+    /// Hashes sorted node IDs to a non-zero value.
+    private static func view(of ids: [NodeID]) -> UInt64 {
+        ids.reduce(0x51) { FastHash.fold($0 ^ $1.high, $1.low ^ 0xe703_7ed1_a0b4_28db) } | 1
+    }
+
+    private mutating func form(_ members: [Member], _ context: inout NodeContext) -> Topology {
+        let clusterID = NodeID(high: generator.next(), low: generator.next())
+        let topology = Topology.initial(
+            cluster: context.configuration.cluster, clusterID: clusterID, members: members,
+            replicas: context.configuration.replicas)
+        context.log(
+            .info, "cluster-formed",
+            [
+                "cluster": .text(context.configuration.cluster), "id": .text("\(clusterID)"),
+                "members": .count(members.count),
+            ])
+        return topology
+    }
+}
+
+extension NodeContext {
+    /// This node as a member of a topology.
+    fileprivate var ownMember: Member {
+        Member(
+            id: id, name: configuration.name, address: configuration.address,
+            respPort: configuration.respPort, httpPort: configuration.httpPort,
+            bootEpoch: bootEpoch, zone: configuration.zone, host: configuration.host,
+            weight: configuration.weight)
+    }
+}
+
+extension Member {
+    fileprivate init(_ view: MemberView) {
+        self.init(
+            id: view.id, name: view.name, address: view.address,
+            respPort: view.metadata.respPort, httpPort: view.metadata.httpPort,
+            bootEpoch: view.bootEpoch, zone: view.metadata.zone, host: view.metadata.host,
+            weight: view.metadata.weight)
+    }
+}

@@ -1,0 +1,50 @@
+package import GrepvineDistCore
+import GrepvineGossip
+
+/// How well a member can serve Redis clients, ordered from best to worst.
+package enum MemberAvailability: Int, Comparable {
+    case inSync
+    /// The member serves requests, but relies on other replicas for data that it has not yet
+    /// recovered.
+    case recovering
+    case unavailable
+
+    package static func < (left: MemberAvailability, right: MemberAvailability) -> Bool {
+        left.rawValue < right.rawValue
+    }
+}
+
+extension NodeContext {
+    /// The node to report to Redis Cluster clients as the partition's master: the first owner with
+    /// the best availability. Nil if no owner is available.
+    package func master(of partition: Partition, _ replica: borrowing LocalReplica) -> NodeID? {
+        var best: (id: NodeID, availability: MemberAvailability)?
+        for owner in topology?.owners(of: partition) ?? [] {
+            let availability = self.availability(of: owner, replica)
+            if availability == .inSync { return owner }
+            if availability < best?.availability ?? .unavailable { best = (owner, availability) }
+        }
+        return best?.id
+    }
+
+    /// Returns a member's availability. A peer without a Redis port counts as unavailable.
+    package func availability(of member: NodeID, _ replica: borrowing LocalReplica)
+        -> MemberAvailability
+    {
+        if member == id { return replica.recoveringCount == 0 ? .inSync : .recovering }
+        guard isReachable(member), let seen = gossip.member(member),
+            seen.metadataVersion == 0 || seen.metadata.respPort > 0
+        else { return .unavailable }
+        return seen.metadata.recovering == 0 ? .inSync : .recovering
+    }
+
+    /// A member's current address and Redis port, which may differ from those recorded in the
+    /// topology.
+    package func endpoint(of member: Member) -> (address: Address, respPort: UInt16) {
+        guard member.id != id else { return (configuration.address, configuration.respPort) }
+        guard let seen = gossip.member(member.id), seen.metadataVersion > 0 else {
+            return (member.address, member.respPort)
+        }
+        return (seen.address, seen.metadata.respPort)
+    }
+}

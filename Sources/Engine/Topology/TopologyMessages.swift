@@ -1,0 +1,60 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Requests the receiver's topology.
+struct TopologyPullMessage: EmptyMessage {
+    static let kind = PeerMessageKind.topologyPull
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.context.sendTopology(to: envelope.sender)
+    }
+}
+
+/// Carries the sender's topology.
+struct TopologyMessage: DecodedMessage {
+    static let kind = PeerMessageKind.topology
+
+    var topology: Topology
+
+    init(_ topology: Topology) { self.topology = topology }
+
+    func encoded() -> [UInt8] { Response.topology(topology).encoded() }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        guard case .topology(let topology)? = try? Response(decoding: body) else { return nil }
+        self.topology = topology
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.formation.stopWaiting(for: envelope.sender)
+        node.adopt(topology)
+    }
+}
+
+/// Gossip broadcast that identifies a newly adopted topology.
+struct TopologyAnnouncement: Hashable {
+    var clusterID: NodeID
+    var epoch: UInt64
+    var digest: UInt64
+
+    init(_ topology: Topology) {
+        clusterID = topology.clusterID
+        epoch = topology.epoch
+        digest = topology.digest
+    }
+
+    init?(_ payload: [UInt8]) {
+        var reader = ByteReader(payload)
+        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+            let epoch = reader.readUInt64(), let digest = reader.readUInt64()
+        else { return nil }
+        clusterID = NodeID(high: high, low: low)
+        (self.epoch, self.digest) = (epoch, digest)
+    }
+
+    var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: 32)
+        for word in [clusterID.high, clusterID.low, epoch, digest] { writer.write(word) }
+        return writer.bytes
+    }
+}

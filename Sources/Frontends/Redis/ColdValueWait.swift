@@ -1,0 +1,48 @@
+package import GrepvineStorage
+
+/// Tracks a connection's wait for cold values to be loaded from disk. None of the upcoming commands
+/// runs in the meantime, which preserves their order.
+package struct ColdValueWait {
+    private enum State {
+        case none
+        case requested([ColdValue])
+        /// The runtime is reading the values from disk.
+        case loading
+        /// The values were loaded. If one is spilled again before it is used, the node reads it
+        /// from disk itself.
+        case loaded
+    }
+
+    private var state = State.none
+
+    package var isWaiting: Bool {
+        switch state {
+        case .none, .loaded: false
+        case .requested, .loading: true
+        }
+    }
+
+    /// Returns true if the upcoming commands should be checked for cold values. Returns false once
+    /// after a load, so that the commands make progress.
+    mutating func shouldCheck() -> Bool {
+        guard case .loaded = state else { return true }
+        state = .none
+        return false
+    }
+
+    /// Starts waiting for `values`. Returns false if there are none.
+    mutating func begin(_ values: [ColdValue]) -> Bool {
+        guard !values.isEmpty else { return false }
+        state = .requested(values)
+        return true
+    }
+
+    /// Returns the values that the runtime must load, once per wait.
+    package mutating func takeValuesToLoad() -> [ColdValue]? {
+        guard case .requested(let values) = state else { return nil }
+        state = .loading
+        return values
+    }
+
+    package mutating func finish() { state = .loaded }
+}

@@ -1,0 +1,261 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineGossip
+import GrepvineStorage
+
+/// Builds the text replies of INFO, CLUSTER INFO and CLUSTER NODES.
+enum InfoReport {
+    /// Returns the requested INFO sections, or the default sections if none is named.
+    static func info(_ node: borrowing Node, _ commandStats: CommandStats, sections: [String])
+        -> String
+    {
+        let all = [
+            ("server", server(node)), ("clients", clients(node)), ("memory", memory(node)),
+            ("persistence", persistence), ("cpu", cpu(node)),
+            ("stats", stats(node, commandStats)), ("replication", replication),
+            ("cluster", cluster(node)), ("keyspace", keyspace(node)),
+            ("grepvine", grepvine(node)), ("commandstats", commands(commandStats)),
+        ]
+        let wantsAll = sections.contains { ["all", "everything"].contains($0) }
+        let wantsDefault = sections.isEmpty || sections.contains("default")
+        return all.filter {
+            wantsAll || wantsDefault && $0.0 != "commandstats" || sections.contains($0.0)
+        }
+        .map { "# \(title(of: $0.0))\r\n\($0.1)" }
+        .joined(separator: "\r\n")
+    }
+
+    /// Capitalises a section name exactly as Redis does, because monitoring tools match on it.
+    private static func title(of section: String) -> String {
+        section == "cpu" ? "CPU" : section.prefix(1).uppercased() + section.dropFirst()
+    }
+
+    private static func lines(_ fields: KeyValuePairs<String, String>) -> String {
+        fields.map { "\($0.key):\($0.value)\r\n" }.joined()
+    }
+
+    private static func server(_ node: borrowing Node) -> String {
+        let uptime = max(0, (node.now.instant - node.started).wholeMilliseconds / 1000)
+        return lines([
+            "redis_version": ServerVersion.redisVersion, "server_name": "grepvine",
+            "grepvine_version": ServerVersion.version,
+            "redis_mode": node.context.configuration.respMode == .cluster
+                ? "cluster" : "standalone",
+            "arch_bits": String(Int.bitWidth),
+            "process_id": String(node.context.metrics.process.id), "run_id": node.id.redisID,
+            "tcp_port": String(node.context.configuration.respPort),
+            "server_time_usec": String(node.now.wall.milliseconds * 1000),
+            "uptime_in_seconds": String(uptime), "uptime_in_days": String(uptime / 86_400),
+            "config_file": "",
+        ])
+    }
+
+    private static func clients(_ node: borrowing Node) -> String {
+        lines([
+            "connected_clients": String(
+                node.context.metrics.openConnections - node.context.metrics.peerConnections),
+            "maxclients": String(node.context.metrics.process.clientLimit),
+            "blocked_clients": String(node.blockedClients),
+        ])
+    }
+
+    private static func memory(_ node: borrowing Node) -> String {
+        let store = node.replica.store.statistics
+        return lines([
+            "used_memory": String(store.allocatedBytes),
+            "used_memory_human": humanReadable(store.allocatedBytes),
+            "used_memory_rss": String(node.context.metrics.residentBytes),
+            "used_memory_peak": String(node.context.metrics.process.peakResidentBytes),
+            "used_memory_peak_human": humanReadable(node.context.metrics.process.peakResidentBytes),
+            "used_memory_dataset": String(store.liveBytes),
+            "used_memory_dead": String(store.deadBytes),
+            "used_memory_index": String(store.indexBytes), "used_memory_lua": "0",
+            "maxmemory": String(node.context.configuration.limits.maxMemory ?? 0),
+            "maxmemory_human": humanReadable(node.context.configuration.limits.maxMemory ?? 0),
+            "maxmemory_policy": node.context.configuration.limits.eviction.rawValue,
+            "mem_fragmentation_ratio": ratio(
+                node.context.metrics.residentBytes, store.allocatedBytes),
+            "mem_segments": String(store.segments),
+        ])
+    }
+
+    private static func ratio(_ resident: Int, _ allocated: Int) -> String {
+        "\(Double(resident * 100 / max(1, allocated)) / 100)"
+    }
+
+    /// Constant values for the RDB and AOF fields, which do not apply here but which monitoring
+    /// tools expect.
+    private static let persistence = lines([
+        "loading": "0", "rdb_changes_since_last_save": "0", "rdb_bgsave_in_progress": "0",
+        "rdb_last_save_time": "0", "rdb_last_bgsave_status": "ok", "rdb_last_bgsave_time_sec": "-1",
+        "rdb_current_bgsave_time_sec": "-1", "aof_enabled": "0", "aof_rewrite_in_progress": "0",
+        "aof_rewrite_scheduled": "0", "aof_last_rewrite_time_sec": "-1",
+        "aof_current_rewrite_time_sec": "-1", "aof_last_bgrewrite_status": "ok",
+        "aof_last_write_status": "ok",
+    ])
+
+    /// Constant values for the replication fields, because no node is a Redis-style replica of
+    /// another.
+    private static let replication = lines([
+        "role": "master", "connected_slaves": "0", "master_repl_offset": "0",
+        "repl_backlog_active": "0", "repl_backlog_size": "0",
+        "repl_backlog_first_byte_offset": "0", "repl_backlog_histlen": "0",
+    ])
+
+    /// Formats a size like Redis's `*_human` fields, for example `1.50M`.
+    private static func humanReadable(_ bytes: Int) -> String {
+        var size = Double(bytes)
+        var unit = 0
+        while size >= 1024, unit < 4 {
+            size /= 1024
+            unit += 1
+        }
+        guard unit > 0 else { return "\(bytes)B" }
+        let hundredths = Int((size * 100).rounded())
+        let rest = hundredths % 100
+        return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)\(["K", "M", "G", "T"][unit - 1])"
+    }
+
+    /// Returns the counters of INFO's stats section since the node started. CONFIG RESETSTAT saves
+    /// them as a baseline.
+    static func counters(_ node: borrowing Node) -> [String: UInt64] {
+        let metrics = node.context.metrics
+        let store = node.replica.store.statistics
+        return [
+            "connections": metrics.connections, "commands": metrics.requests,
+            "input": metrics.process.bytesReceived, "output": metrics.process.bytesSent,
+            "rejected": metrics.connectionsRejected, "expired": UInt64(store.expiredKeys),
+            "evicted": UInt64(store.evictions.total), "hits": metrics.hits,
+            "misses": metrics.misses,
+        ]
+    }
+
+    private static func stats(_ node: borrowing Node, _ commandStats: CommandStats) -> String {
+        let metrics = node.context.metrics
+        let counters = counters(node)
+        func count(_ name: String) -> String {
+            String((counters[name] ?? 0) - (commandStats.countersAtReset[name] ?? 0))
+        }
+        return lines([
+            "total_connections_received": count("connections"),
+            "total_commands_processed": count("commands"),
+            "instantaneous_ops_per_sec": String(metrics.process.requestsPerSecond),
+            "total_net_input_bytes": count("input"),
+            "total_net_output_bytes": count("output"),
+            "instantaneous_input_kbps": kilobytes(metrics.process.receivedPerSecond),
+            "instantaneous_output_kbps": kilobytes(metrics.process.sentPerSecond),
+            "rejected_connections": count("rejected"), "expired_keys": count("expired"),
+            "evicted_keys": count("evicted"), "keyspace_hits": count("hits"),
+            "keyspace_misses": count("misses"),
+            "pubsub_channels": String(node.pubSub.subscriptions.channelCount),
+            "pubsub_patterns": String(node.pubSub.subscriptions.patternCount),
+            "sync_full": "0", "sync_partial_ok": "0", "sync_partial_err": "0",
+            "latest_fork_usec": "0", "migrate_cached_sockets": "0",
+        ])
+    }
+
+    private static func kilobytes(_ bytes: UInt64) -> String {
+        "\(Double(bytes * 100 / 1024) / 100)"
+    }
+
+    private static func cpu(_ node: borrowing Node) -> String {
+        let process = node.context.metrics.process
+        return lines([
+            "used_cpu_sys": "\(process.systemSeconds)", "used_cpu_user": "\(process.userSeconds)",
+            "used_cpu_sys_children": "0.0", "used_cpu_user_children": "0.0",
+        ])
+    }
+
+    /// Builds the commandstats section. `usec` is the time that clients waited for replicas, not
+    /// CPU time.
+    private static func commands(_ commandStats: CommandStats) -> String {
+        var text = ""
+        for (spec, usage) in zip(RESPCommandSpec.table, commandStats.usage) where usage.calls > 0 {
+            let mean = Double(usage.totalMicroseconds * 100 / usage.calls) / 100
+            text +=
+                "cmdstat_\(spec.name):calls=\(usage.calls),usec=\(usage.totalMicroseconds),"
+                + "usec_per_call=\(mean),rejected_calls=0,failed_calls=0\r\n"
+        }
+        return text
+    }
+
+    private static func cluster(_ node: borrowing Node) -> String {
+        "cluster_enabled:\(node.context.configuration.respMode == .cluster ? 1 : 0)\r\n"
+    }
+
+    private static func keyspace(_ node: borrowing Node) -> String {
+        let store = node.replica.store.statistics
+        var databases = node.replica.store.databases
+        databases[0] = databases.values.reduce(
+            into: DatabaseSize(keys: store.liveKeys, expiring: store.expiringKeys)
+        ) {
+            $0.keys -= $1.keys
+            $0.expiring -= $1.expiring
+        }
+        return databases.filter { $0.value.keys > 0 }.sorted { $0.key < $1.key }
+            .map { "db\($0):keys=\($1.keys),expires=\($1.expiring),avg_ttl=0\r\n" }.joined()
+    }
+
+    private static func grepvine(_ node: borrowing Node) -> String {
+        lines([
+            "node_id": "\(node.id)", "node_name": node.context.configuration.name,
+            "cluster_name": node.context.configuration.cluster,
+            "epoch": String(node.context.topology?.epoch ?? 0),
+            "members": String(node.context.topology?.members.count ?? 0),
+            "protocol": String(node.context.gossip.commonProtocol ?? 0),
+            "read_consistency": node.context.configuration.readConsistency.rawValue,
+            "write_consistency": node.context.configuration.writeConsistency.rawValue,
+            "recovering_partitions": String(node.replica.recoveringCount),
+            "tombstones": String(node.replica.store.statistics.tombstones),
+            "overloaded": String(node.context.metrics.overloaded),
+        ])
+    }
+
+    /// Builds the reply to CLUSTER INFO. The state is `ok` if every slot has enough reachable
+    /// replicas for reads and writes.
+    static func clusterInfo(_ node: borrowing Node) -> String {
+        let view = RedisClusterView(node)
+        let masters = Set(view.ranges.compactMap(\.master)).count
+        let served = Partition.all.count { node.isServed($0) } * Int(Partition.slots)
+        let epoch = node.context.topology?.epoch ?? 0
+        return lines([
+            "cluster_enabled": "1", "cluster_state": served == Slot.count ? "ok" : "fail",
+            "cluster_slots_assigned": String(view.ranges.isEmpty ? 0 : Slot.count),
+            "cluster_slots_ok": String(served), "cluster_slots_pfail": "0",
+            "cluster_slots_fail": String(view.ranges.isEmpty ? 0 : Slot.count - served),
+            "cluster_known_nodes": String(view.endpoints.count), "cluster_size": String(masters),
+            "cluster_current_epoch": String(epoch), "cluster_my_epoch": String(epoch),
+        ])
+    }
+
+    /// Builds the reply to CLUSTER NODES: one line per member, with the slots that it is the master
+    /// of.
+    static func clusterNodes(_ node: borrowing Node) -> String {
+        guard let topology = node.context.topology else { return "" }
+        let view = RedisClusterView(node)
+        return topology.members.enumerated().map { index, member in
+            let (address, respPort, availability) = view.endpoints[index]
+            let isDown = availability == .unavailable
+            let flags = member.id == node.id ? "myself,master" : isDown ? "master,fail" : "master"
+            let slots = view.ranges(of: index).map { range in
+                range.first == range.last
+                    ? " \(range.first.number)" : " \(range.first.number)-\(range.last.number)"
+            }
+            return "\(member.id.redisID) \(address.host):\(respPort)@\(address.port) \(flags)"
+                + " - 0 0 \(topology.epoch) \(isDown ? "disconnected" : "connected")"
+                + slots.joined() + "\n"
+        }.joined()
+    }
+}
+
+extension Node {
+    /// Returns true if enough replicas of `partition` are reachable for the default read and write
+    /// consistency levels.
+    func isServed(_ partition: Partition) -> Bool {
+        let owners = context.topology?.owners(of: partition) ?? []
+        let reachable = owners.count { context.isReachable($0) }
+        return reachable > 0
+            && reachable >= context.configuration.readConsistency.repliesNeeded(of: owners.count)
+            && reachable >= context.configuration.writeConsistency.repliesNeeded(of: owners.count)
+    }
+}

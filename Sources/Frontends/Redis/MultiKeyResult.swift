@@ -1,0 +1,45 @@
+import GrepvineDistCore
+import GrepvineEngine
+
+/// Accumulates the per-key results of a multi-key command such as DEL or MSET.
+struct MultiKeyResult {
+    /// Number of keys that have a result.
+    private(set) var parts = 0
+    private(set) var existed = 0
+    private(set) var failures = 0
+    /// The first failure, if any.
+    private(set) var failure: Failure?
+    /// True if any key was written or may have been.
+    private var mayHaveWritten = false
+    /// True if the requests for the remaining keys were never sent.
+    private var isAbandoned = false
+
+    mutating func add(_ result: ReplyQueue.PartResult?) {
+        guard case .response(let response) = result else {
+            isAbandoned = true
+            return
+        }
+        parts += 1
+        switch response {
+        case .entry(_?): existed += 1
+        case .written(let receipt):
+            existed += receipt.existed ? 1 : 0
+            mayHaveWritten = true
+        case .failure(let failure):
+            failures += 1
+            mayHaveWritten = mayHaveWritten || !failure.isDefinite
+            self.failure = self.failure ?? failure
+        default: break
+        }
+    }
+
+    /// The error reply, which combines the cause of the first failure with the outcome of the
+    /// entire command. Nil if no key failed.
+    var error: String? {
+        guard let failure else { return nil }
+        guard mayHaveWritten else { return ErrorReply.text(for: failure) }
+        let count = "\(failures) of \(isAbandoned ? "the first " : "")\(parts) keys failed"
+        return ErrorReply.text(
+            for: Failure(failure.code, cause: "\(count): \(failure.cause)", outcome: .partial))
+    }
+}

@@ -1,0 +1,62 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// A Redis command whose requests, usually one per key, are being submitted to the node. If
+/// back-pressure interrupts the submission, the command stays at the head of the input until its
+/// last request is sent.
+struct PendingCommand {
+    /// The kind of request to send. It applies to the command's next key unless noted otherwise.
+    enum RequestKind {
+        case get
+        case set(SetOptions)
+        /// Sets the next key to the argument that follows it (MSET).
+        case setPair
+        case delete
+        case expire(Expiration)
+        case explain
+        /// Reads the key's current version for WATCH.
+        case watch
+        /// Runs an atomic command on the key at argument index `key`. A script that turns out to
+        /// access other keys is rerun as the `fallback` transaction.
+        case atomic(AtomicCommand, key: Int, fallback: Transaction? = nil)
+        /// Runs a transaction over several keys.
+        case transaction(Transaction)
+        /// Scans the keyspace of the cluster.
+        case scan(KeyScan)
+        case flush
+    }
+
+    let requestKind: RequestKind
+    let format: ReplyFormat
+    /// Total number of requests. `sentCount` of them have been sent.
+    let requestCount: Int
+    /// If true, the command starts after all earlier commands have completed, and later commands
+    /// wait for its reply.
+    let isBarrier: Bool
+    var sentCount = 0
+    /// The request number of the command's first request.
+    var firstRequestNumber: UInt64 = 0
+    /// True once a request has failed. The remaining requests are then not sent.
+    private(set) var hasFailed = false
+    /// Positions of the arguments in the input buffer. Saved, with `length`, when the command has
+    /// to wait.
+    var argumentRanges: [RESPArgumentRange] = []
+    var length = 0
+
+    init(
+        _ requestKind: RequestKind, _ format: ReplyFormat, requestCount: Int,
+        isBarrier: Bool = false
+    ) {
+        self.requestKind = requestKind
+        self.format = format
+        self.requestCount = requestCount
+        self.isBarrier = isBarrier
+    }
+
+    /// Marks the command as failed if request `number` is one of its own.
+    mutating func recordFailure(_ number: UInt64) {
+        if number &- firstRequestNumber < UInt64(sentCount) { hasFailed = true }
+    }
+}

@@ -1,0 +1,56 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineGossip
+
+/// The topology as presented to Redis Cluster clients. Each partition's master is the first of its
+/// owners that can serve requests now.
+///
+/// Every node is reported as a master and none as a replica, although any owner accepts requests:
+/// these clients assume one role per node and write only to masters.
+struct RedisClusterView {
+    /// A contiguous range of slots with the same master.
+    struct MasterRange {
+        let first: Slot
+        let last: Slot
+        /// Index into the topology's members; nil if no owner is reachable.
+        let master: Int?
+    }
+
+    /// The client-facing address and the availability of each member, in topology order.
+    let endpoints: [(address: Address, respPort: UInt16, availability: MemberAvailability)]
+    let ranges: [MasterRange]
+
+    init(_ node: borrowing Node) {
+        let members = node.context.topology?.members ?? []
+        var endpoints: [(address: Address, respPort: UInt16, availability: MemberAvailability)] = []
+        for member in members {
+            let (address, respPort) = node.context.endpoint(of: member)
+            endpoints.append(
+                (address, respPort, node.context.availability(of: member.id, node.replica)))
+        }
+        var ranges: [MasterRange] = []
+        var first = Slot(number: 0)
+        var master: Int?
+        for partition in Partition.all where !members.isEmpty {
+            let next = node.context.topology?.ownerIndexes(of: partition).map { Int($0) }
+                .filter { endpoints[$0].availability != .unavailable }
+                .min { endpoints[$0].availability < endpoints[$1].availability }
+            let start = partition.number * Partition.slots
+            if start > 0, next != master {
+                ranges.append(
+                    MasterRange(first: first, last: Slot(number: start - 1), master: master))
+                first = Slot(number: start)
+            }
+            master = next
+        }
+        if !members.isEmpty {
+            let last = Slot(number: UInt16(Slot.count - 1))
+            ranges.append(MasterRange(first: first, last: last, master: master))
+        }
+        self.endpoints = endpoints
+        self.ranges = ranges
+    }
+
+    /// Returns the slot ranges whose master is the member with the given index.
+    func ranges(of member: Int) -> [MasterRange] { ranges.filter { $0.master == member } }
+}

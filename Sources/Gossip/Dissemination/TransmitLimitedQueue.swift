@@ -1,0 +1,73 @@
+/// A queue whose items are each sent a limited number of times, as in memberlist. The item sent
+/// least often goes first; ties go to the lowest rank.
+struct TransmitLimitedQueue<Item: Sendable>: Sendable {
+    /// A queued item and its transmit count.
+    struct Entry: Sendable {
+        let item: Item
+        let rank: Int64
+        var transmissions = 0
+
+        func isBefore(_ other: Entry) -> Bool {
+            (transmissions, rank) < (other.transmissions, other.rank)
+        }
+    }
+
+    /// The result of offering an item to the packet that is being built.
+    enum OfferResult {
+        case taken
+        /// The item does not fit, but a smaller one might.
+        case skipped
+        case full
+    }
+
+    /// The number of items that may be skipped before `send` stops trying to fill the packet.
+    private static var maxSkips: Int { 8 }
+
+    /// The entries in send order.
+    private(set) var entries: [Entry] = []
+
+    var isEmpty: Bool { entries.isEmpty }
+
+    mutating func insert(_ item: Item, rank: Int64) { insert(Entry(item: item, rank: rank)) }
+
+    mutating func removeAll(where shouldRemove: (Item) -> Bool) {
+        entries.removeAll { shouldRemove($0.item) }
+    }
+
+    /// Drops the item that has been sent most often.
+    mutating func removeLast() { _ = entries.popLast() }
+
+    /// Offers items in send order. Each item taken has its transmit count incremented, and leaves
+    /// the queue after `limit` transmissions.
+    mutating func send(limit: Int, _ offer: (Item) -> OfferResult) {
+        var taken: [Entry] = []
+        var positions: [Int] = []
+        var failures = 0
+        for (position, entry) in entries.enumerated() {
+            switch offer(entry.item) {
+            case .taken:
+                taken.append(entry)
+                positions.append(position)
+            case .skipped: failures += 1
+            case .full: failures = Self.maxSkips
+            }
+            guard failures < Self.maxSkips else { break }
+        }
+        for position in positions.reversed() { entries.remove(at: position) }
+        for entry in taken where entry.transmissions + 1 < limit {
+            var entry = entry
+            entry.transmissions += 1
+            insert(entry)
+        }
+    }
+
+    private mutating func insert(_ entry: Entry) {
+        var low = 0
+        var high = entries.count
+        while low < high {
+            let middle = (low + high) / 2
+            if entries[middle].isBefore(entry) { low = middle + 1 } else { high = middle }
+        }
+        entries.insert(entry, at: low)
+    }
+}

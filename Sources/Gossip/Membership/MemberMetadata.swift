@@ -1,0 +1,137 @@
+package import GrepvineDistCore
+
+/// The attributes that a member gossips about itself. Metadata is small, changes rarely and is
+/// always replaced as a unit.
+///
+/// The topology epoch and digest reveal which nodes have a stale topology (P3). `clusterID` and
+/// `viewDigest` let nodes agree on the membership during cluster formation (P5).
+package struct MemberMetadata: Hashable, Sendable {
+    package var respPort: UInt16 = 0
+    package var httpPort: UInt16 = 0
+    /// The member's zone label. Zone and host are truncated to 64 bytes at a character boundary
+    /// when encoded.
+    package var zone = ""
+    package var host = ""
+    /// The member's relative share of the data, from 1 to 1000.
+    package var weight: UInt16 = 100
+    package var topologyEpoch: UInt64 = 0
+    package var topologyDigest: UInt64 = 0
+    /// The id of the node's cluster; zero until the node belongs to a formed cluster.
+    package var clusterID = NodeID(high: 0, low: 0)
+    /// A hash of the set of members that the node considers live.
+    package var viewDigest: UInt64 = 0
+    /// The number of partitions that are still recovering and do not count towards read quorums
+    /// (R5).
+    package var recovering: UInt16 = 0
+    /// The lowest RPC protocol version that the node supports.
+    package var minProtocolVersion: UInt16 = 1
+    package var maxProtocolVersion: UInt16 = 1
+    /// Opaque bytes after the known fields, forwarded unchanged: the caller's own data or the
+    /// fields of a later version. At most `maxExtraSize` bytes.
+    package var extra: [UInt8] = []
+
+    package init() {}
+
+    /// The protocol versions that the member supports; only the minimum if the advertised range is
+    /// inverted.
+    package var protocols: ClosedRange<UInt16> {
+        minProtocolVersion...max(minProtocolVersion, maxProtocolVersion)
+    }
+
+    package static let maxExtraSize = 256
+
+    package func encode(into writer: inout ByteWriter) {
+        precondition(
+            extra.count <= Self.maxExtraSize, "extra metadata is too large: \(extra.count) bytes")
+        writer.write(respPort)
+        writer.write(httpPort)
+        writer.write(weight)
+        writer.write(recovering)
+        writer.write(minProtocolVersion)
+        writer.write(maxProtocolVersion)
+        writer.write(topologyEpoch)
+        writer.write(topologyDigest)
+        writer.write(viewDigest)
+        writer.write(clusterID)
+        writer.write(text: zone.truncated(toBytes: GossipLimit.maxLabelLength))
+        writer.write(text: host.truncated(toBytes: GossipLimit.maxLabelLength))
+        writer.write(raw: extra)
+    }
+
+    /// Decodes metadata; nil if a field is missing or exceeds its limit.
+    package init?(_ bytes: ArraySlice<UInt8>) {
+        var reader = ByteReader(bytes)
+        guard bytes.count <= GossipLimit.maxMetadataSize,
+            let respPort = reader.readUInt16(), let httpPort = reader.readUInt16(),
+            let weight = reader.readUInt16(), let recovering = reader.readUInt16(),
+            let minimum = reader.readUInt16(), let maximum = reader.readUInt16(),
+            let epoch = reader.readUInt64(), let digest = reader.readUInt64(),
+            let view = reader.readUInt64(), let cluster = reader.readNodeID(),
+            let zone = reader.readText(limit: GossipLimit.maxLabelLength),
+            let host = reader.readText(limit: GossipLimit.maxLabelLength),
+            reader.remaining <= Self.maxExtraSize,
+            let extra = reader.read(count: reader.remaining)
+        else { return nil }
+        self.respPort = respPort
+        self.httpPort = httpPort
+        self.weight = weight
+        self.recovering = recovering
+        (minProtocolVersion, maxProtocolVersion) = (minimum, maximum)
+        (topologyEpoch, topologyDigest, viewDigest) = (epoch, digest, view)
+        clusterID = cluster
+        (self.zone, self.host) = (zone, host)
+        self.extra = Array(extra)
+    }
+}
+
+/// A member's metadata with a version that increases on each change within a boot epoch. Version 0
+/// means that only the member's state has been received so far.
+package struct VersionedMetadata: Hashable, Sendable {
+    package var version: UInt64
+    package var metadata: MemberMetadata
+
+    package init(version: UInt64, metadata: MemberMetadata) {
+        self.version = version
+        self.metadata = metadata
+    }
+
+    package static let unknown = VersionedMetadata(version: 0, metadata: MemberMetadata())
+}
+
+extension String {
+    /// Returns the longest prefix of complete characters that fits into `limit` UTF-8 bytes.
+    func truncated(toBytes limit: Int) -> String {
+        var text = self
+        while text.utf8.count > limit { text.removeLast() }
+        return text
+    }
+}
+
+extension ByteWriter {
+    /// Writes a one-byte length followed by at most 255 bytes of UTF-8.
+    mutating func write(text: String) { write(uint8Prefixed: Array(text.utf8)) }
+
+    mutating func write(_ id: NodeID) {
+        write(id.high)
+        write(id.low)
+    }
+}
+
+extension ByteReader {
+    mutating func readNodeID() -> NodeID? {
+        guard let high = readUInt64(), let low = readUInt64() else { return nil }
+        return NodeID(high: high, low: low)
+    }
+
+    /// Reads a length-prefixed string; nil unless it is valid UTF-8 of at most `limit` bytes.
+    mutating func readText(limit: Int) -> String? {
+        guard let bytes = readUInt8Prefixed(), bytes.count <= limit else { return nil }
+        return String(validating: bytes, as: UTF8.self)
+    }
+
+    /// Reads a boot epoch, incarnation or version; nil if it exceeds `GossipLimit.maxCounter`.
+    mutating func readCounter() -> UInt64? {
+        guard let counter = readUInt64(), counter <= GossipLimit.maxCounter else { return nil }
+        return counter
+    }
+}

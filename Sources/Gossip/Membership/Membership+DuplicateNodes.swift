@@ -1,0 +1,120 @@
+import GrepvineDistCore
+
+/// Detection of two processes that use the same node id (S1).
+///
+/// A starting node pings the address at which peers list its id. A reply echoes the random nonce
+/// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry
+/// belongs to a previous boot. Both processes log a conflict.
+///
+/// An established node may be replaced while it is unreachable or paused. When it returns, it pings
+/// its replacement in the same way and stops if the replacement replies.
+extension Membership {
+    /// How long a node counts as a newcomer after its first contact with the cluster.
+    static var probation: Duration { .seconds(10) }
+
+    /// Returns whether this node is still on probation. A node that has seeds or other topology
+    /// members but has reached none of them stays a newcomer, however long it runs.
+    func isNewcomer(now: Instant) -> Bool {
+        let isStandalone = seeds.isEmpty && pinned.allSatisfy { $0 == id }
+        guard let probationStart = firstContact ?? (isStandalone ? startTime : nil) else {
+            return true
+        }
+        return now < probationStart + Self.probation
+    }
+
+    private func duplicateNodeReply(_ nonce: UInt64, now: Instant) -> GossipMessage {
+        .duplicateNode(
+            nonce: nonce, established: !isNewcomer(now: now), firstBootEpoch: firstBootEpoch)
+    }
+
+    /// Pings an address at which another process may be using this node's id, at most once per
+    /// second.
+    mutating func challenge(
+        _ address: Address, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        guard address != localMember.address, !hasLeft,
+            lastChallenge.map({ $0.at + .seconds(1) <= now }) ?? true
+        else { return }
+        let nonce = random.next()
+        lastChallenge = (nonce, now)
+        let ping = pingMessage(nonce, id)
+        sendBody(
+            bareBody(ping), ping, to: address, limit: configuration.maxPacketSize, into: &effects)
+    }
+
+    /// Handles a datagram that carries this node's own id. It may be this node's own pull (a seed
+    /// points at the node itself), a delayed datagram from a previous boot, or a datagram from a
+    /// duplicate process.
+    mutating func receiveFromSelf(
+        _ datagram: GossipDatagram, _ origin: PacketOrigin, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        if case .pull(let nonce, _) = datagram.message, let pull = pulls.take(nonce) {
+            if let seed = pull.seed { seeds.markReplied(seed, by: id) }
+            return
+        }
+        guard !hasLeft,
+            datagram.sender.bootEpoch != localMember.state.bootEpoch
+                || origin.address != localMember.address
+        else { return }
+        switch datagram.message {
+        case .ping(let nonce, id, _), .pull(let nonce, _):
+            effects.append(.rejected(.duplicateID(id, address: origin.address)))
+            let reply = duplicateNodeReply(nonce, now: now)
+            sendBody(bareBody(reply), reply, to: origin.address, limit: origin.size, into: &effects)
+            supersedeDuplicate(of: datagram.sender.bootEpoch, into: &effects)
+        case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):
+            guard lastChallenge?.nonce == nonce || pulls.take(nonce) != nil else { return }
+            (lastChallenge, replacement) = (nil, nil)
+            effects.append(.rejected(.duplicateID(id, address: origin.address)))
+            let theirs = datagram.sender.bootEpoch
+            // Between two newcomers the earlier start wins; between two established nodes the
+            // higher boot epoch wins. A newcomer always yields to an established node.
+            let mustYield =
+                isNewcomer(now: now)
+                ? isEstablished || theirFirstBootEpoch < firstBootEpoch
+                : isEstablished && theirs > localMember.state.bootEpoch
+            if mustYield {
+                effects.append(.displaced(by: origin.address))
+            } else if !isEstablished {
+                supersedeDuplicate(of: theirs, into: &effects)
+            }
+            return
+        default: break
+        }
+        if isNewcomer(now: now) { challenge(origin.address, now: now, into: &effects) }
+    }
+
+    /// Handles an update that lists this node under a higher boot epoch. If this node is
+    /// established and the update shows a live process at another address, that process gets time
+    /// to reply to the challenge. Otherwise this node requests a still higher boot epoch.
+    mutating func handleHigherBootEpoch(
+        _ update: MembershipUpdate, now: Instant, into effects: inout [GossipEffect]
+    ) {
+        let known = update.state.bootEpoch
+        guard !isNewcomer(now: now), update.state.liveness.isLive,
+            update.address != localMember.address
+        else { return effects.append(.bootEpochBehind(known: known)) }
+        guard let lastChallenge else { return }
+        replacement = (
+            max(known, replacement?.bootEpoch ?? 0),
+            replacement?.due ?? lastChallenge.at + max(.seconds(1), configuration.probeTimeout)
+        )
+    }
+
+    /// Requests a higher boot epoch if the supposed replacement of this node did not reply in time.
+    mutating func handleReplacementTimeout(now: Instant, into effects: inout [GossipEffect]) {
+        guard let replacement, replacement.due <= now else { return }
+        self.replacement = nil
+        guard replacement.bootEpoch >= localMember.state.bootEpoch else { return }
+        effects.append(.bootEpochBehind(known: replacement.bootEpoch))
+    }
+
+    /// Requests a boot epoch above that of a duplicate process. Peers may have taken the duplicate
+    /// for a restart of this node and switched to its address; only a higher boot epoch switches
+    /// them back.
+    private func supersedeDuplicate(of bootEpoch: UInt64, into effects: inout [GossipEffect]) {
+        guard bootEpoch > localMember.state.bootEpoch, bootEpoch <= maxBootEpoch else { return }
+        effects.append(.bootEpochBehind(known: bootEpoch))
+    }
+}

@@ -1,0 +1,123 @@
+import GrepvineDistCore
+
+/// The seed addresses configured by the operator. Seeds are contacted at startup, repeatedly while
+/// the node is isolated, and at a low rate for as long as a seed has not replied, so that two
+/// separate groups that list each other as seeds merge.
+///
+/// A hostname stands for all the addresses that it resolves to. Hostnames are resolved at startup,
+/// often while the node is isolated, and rarely otherwise, so the list follows DNS changes and
+/// drops addresses that have disappeared.
+struct SeedList: Sendable {
+    /// One seed address and its retry state.
+    struct Seed: Sendable {
+        let address: Address
+        /// The hostname that resolved to this address; nil if the operator gave a literal address.
+        let name: Address?
+        var lastSent: Instant?
+        var delay: Duration
+        /// The member that replied from this address. The seed is not contacted while that member
+        /// is live.
+        var memberID: NodeID?
+    }
+
+    /// A seed that was configured as a hostname and must be resolved.
+    struct Hostname: Sendable {
+        let address: Address
+        var lastResolved: Instant?
+        /// Whether this node's own address is among those that the hostname resolves to.
+        var resolvesToSelf = false
+    }
+
+    private(set) var seeds: [Seed]
+    private(set) var hostnames: [Hostname]
+    private let initialDelay: Duration
+
+    init(_ addresses: [Address], first delay: Duration) {
+        var known: [Address] = []
+        for address in addresses where !known.contains(address) { known.append(address) }
+        initialDelay = delay
+        seeds = known.filter(\.isLiteral).map {
+            Seed(address: $0, name: nil, delay: delay)
+        }
+        hostnames = known.filter { !$0.isLiteral }.map { Hostname(address: $0) }
+    }
+
+    var isEmpty: Bool { seeds.isEmpty && hostnames.isEmpty }
+
+    /// Returns when the hostname at `index` is next resolved, given the current `interval`.
+    func nextResolution(_ index: Int, interval: Duration) -> Instant {
+        hostnames[index].lastResolved.map { $0 + interval } ?? Instant(nanoseconds: .min)
+    }
+
+    mutating func markResolving(_ index: Int, now: Instant) { hostnames[index].lastResolved = now }
+
+    /// Replaces the addresses of a hostname with a new DNS result. Addresses that remain keep their
+    /// backoff. An empty result leaves the previous addresses in place.
+    mutating func resolved(_ name: Address, to addresses: [Address], except localAddress: Address) {
+        guard hostnames.contains(where: { $0.address == name }), !addresses.isEmpty else { return }
+        for index in hostnames.indices where hostnames[index].address == name {
+            hostnames[index].resolvesToSelf = addresses.contains(localAddress)
+        }
+        let accepted = addresses.prefix(GossipLimit.maxSeedAddresses).filter { $0 != localAddress }
+        seeds.removeAll { $0.name == name && !accepted.contains($0.address) }
+        for address in accepted where !seeds.contains(where: { $0.address == address }) {
+            seeds.append(Seed(address: address, name: name, delay: initialDelay))
+        }
+    }
+
+    /// Returns when the seed at `index` is next contacted, with its backoff capped at `maxDelay`.
+    func nextContact(_ index: Int, maxDelay: Duration) -> Instant {
+        guard let sent = seeds[index].lastSent else { return Instant(nanoseconds: .min) }
+        return sent + min(seeds[index].delay, maxDelay)
+    }
+
+    mutating func markContacted(_ index: Int, now: Instant, maxDelay: Duration) {
+        if seeds[index].lastSent != nil {
+            seeds[index].delay = min(seeds[index].delay * 2, maxDelay)
+        }
+        seeds[index].lastSent = now
+    }
+
+    mutating func markReplied(_ address: Address, by id: NodeID) {
+        guard let index = seeds.firstIndex(where: { $0.address == address }) else { return }
+        seeds[index].memberID = id
+    }
+}
+
+extension Address {
+    /// Whether the host is an IP address that needs no DNS lookup: only digits and dots, or any
+    /// text with a colon.
+    package var isLiteral: Bool {
+        host.contains(":") || host.utf8.allSatisfy { $0 == 0x2e || (0x30...0x39).contains($0) }
+    }
+}
+
+/// Tracks in-flight pull requests for a peer's member table, so that only a reply to one of them
+/// can trigger a follow-up request.
+struct PullTracker: Sendable {
+    /// A pull request that is waiting for its reply.
+    struct Pull: Sendable {
+        let nonce: UInt64
+        /// The seed that the request was sent to, if any.
+        let seed: Address?
+        /// Whether the request only introduces the two nodes, so that no further page is pulled.
+        let isIntroduction: Bool
+    }
+
+    static let maxPending = 32
+    private var pending: [Pull] = []
+    /// The earliest time at which a digest mismatch may start another state sync.
+    var nextSync = Instant(nanoseconds: .min)
+    var syncDelay: Duration
+
+    init(first delay: Duration) { syncDelay = delay }
+
+    mutating func add(_ pull: Pull) {
+        if pending.count == Self.maxPending { pending.removeFirst() }
+        pending.append(pull)
+    }
+
+    mutating func take(_ nonce: UInt64) -> Pull? {
+        pending.firstIndex { $0.nonce == nonce }.map { pending.remove(at: $0) }
+    }
+}

@@ -1,0 +1,96 @@
+package import GrepvineDistCore
+
+/// A compact ping or ack, used when there is nothing to piggyback. A heartbeat omits fields that
+/// the receiver already knows: the cluster name (still covered by the checksum), the sender's boot
+/// epoch and, in an ack, the sender's id, which the nonce implies.
+///
+/// Full datagrams are sent instead when updates are queued or the ping's target is not alive.
+package enum Heartbeat: Hashable, Sendable {
+    case ping(sender: NodeID, nonce: UInt64, target: UInt32, digest: UInt64)
+    /// An ack from a member whose data plane is healthy.
+    case ack(nonce: UInt64, digest: UInt64)
+
+    /// Returns the 32-bit hash of an id that identifies a ping's target. Other nodes ignore the
+    /// ping.
+    package static func shortID(of id: NodeID) -> UInt32 {
+        let folded = id.high ^ id.low
+        return UInt32(truncatingIfNeeded: folded ^ folded >> 32)
+    }
+
+    private var kind: UInt8 {
+        switch self {
+        case .ping: 1
+        case .ack: 2
+        }
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.write(kind)
+        switch self {
+        case .ping(let sender, let nonce, let target, let digest):
+            writer.write(sender)
+            writer.write(nonce)
+            writer.write(target)
+            writer.write(digest)
+        case .ack(let nonce, let digest):
+            writer.write(nonce)
+            writer.write(digest)
+        }
+    }
+
+    /// Decodes a heartbeat; nil if the bytes are malformed or have trailing data.
+    init?(from reader: inout ByteReader) {
+        switch reader.readUInt8() {
+        case 1:
+            guard let sender = reader.readNodeID(), let nonce = reader.readUInt64(),
+                let target = reader.readUInt32(), let digest = reader.readUInt64()
+            else { return nil }
+            self = .ping(sender: sender, nonce: nonce, target: target, digest: digest)
+        case 2:
+            guard let nonce = reader.readUInt64(), let digest = reader.readUInt64()
+            else { return nil }
+            self = .ack(nonce: nonce, digest: digest)
+        default: return nil
+        }
+        guard reader.remaining == 0 else { return nil }
+    }
+}
+
+extension Membership {
+    /// Returns the compact form of a ping to an alive member or of a healthy ack. Returns nil for
+    /// other messages, and always when gossip is encrypted.
+    func heartbeat(_ message: GossipMessage, to receiver: NodeID) -> Heartbeat? {
+        guard !envelope.isEncrypted else { return nil }
+        switch message {
+        case .ping(let nonce, let target, let digest) where table.liveness(of: receiver) == .alive:
+            return .ping(
+                sender: id, nonce: nonce, target: Heartbeat.shortID(of: target), digest: digest)
+        case .ack(let nonce, let digest, healthy: true):
+            return .ack(nonce: nonce, digest: digest)
+        default: return nil
+        }
+    }
+
+    mutating func receive(
+        _ heartbeat: Heartbeat, size: Int, from source: Address, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        switch heartbeat {
+        case .ping(let sender, let nonce, let target, let digest):
+            let message = GossipMessage.ping(nonce: nonce, target: id, digest: digest)
+            statistics.received.count(kind: message.kind, bytes: size)
+            guard !hasLeft, target == Heartbeat.shortID(of: id), sender != id else { return }
+            let origin = PacketOrigin(id: sender, address: source, size: size)
+            handlePing(nonce, id, digest, origin, now: now, into: &effects)
+        case .ack(let nonce, let digest):
+            let message = GossipMessage.ack(nonce: nonce, digest: digest, healthy: true)
+            statistics.received.count(kind: message.kind, bytes: size)
+            guard !hasLeft else { return }
+            relayAck(nonce, isHealthy: true, into: &effects)
+            // Ignore an ack whose probe has already ended.
+            guard let probe = probing.probe(nonce) else { return }
+            let origin = PacketOrigin(id: probe.target, address: source, size: size)
+            handleAck(nonce, digest, true, origin, now: now, into: &effects)
+        }
+    }
+}

@@ -1,0 +1,227 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+/// Scans segments for documents that match a query. Also counts their matching lines when the query
+/// asks only for counts.
+struct DocumentScanner {
+    /// A document that matches the query.
+    struct MatchedDocument {
+        /// Points into a segment of the task's snapshot, which stays alive as long as the task.
+        let record: RecordView
+        /// The number of matching lines, or 1 when the query does not count lines.
+        var lineCount: Int
+    }
+
+    private var task: SearchTask
+    let selector: DocumentSelector
+    let plan: TrigramPlan
+    var matcher: LineMatcher
+    /// The prefilter that runs across record boundaries. Nil when each document must be searched
+    /// separately.
+    private let prefilter: RegionPrefilter?
+    private(set) var found: [MatchedDocument] = []
+    private(set) var work = SearchStats()
+    /// The serial number of a segment that is corrupt on disk. When set, `found` is incomplete.
+    private(set) var corruptSegment: UInt64?
+    /// Whether the scan used up its byte budget before it finished.
+    private(set) var isBudgetExhausted = false
+    private let maxBytes: UInt64
+    private let maxLines: Int
+    /// The number of bytes scanned between checks of the deadline and the byte budget.
+    private static let checkInterval = 128 << 10
+
+    init(_ task: SearchTask) throws(PatternError) {
+        self.task = task
+        selector = try DocumentSelector(task.query)
+        matcher = try LineMatcher(task.query)
+        plan = try TrigramPlan(task.query)
+        prefilter = task.query.requiresMatchingLine ? matcher.regionPrefilter : nil
+        maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
+        maxLines = task.query.output == .lineCounts ? task.query.limitPerDocument ?? .max : 1
+    }
+
+    /// Returns false once the search has scanned its maximum number of bytes (G3).
+    mutating func hasBudgetLeft() -> Bool {
+        if work.scannedBytes >= maxBytes { isBudgetExhausted = true }
+        return !isBudgetExhausted
+    }
+
+    /// Scans regions of one segment. Returns false if `shouldStop` or the byte budget ended the
+    /// scan early.
+    mutating func scan(
+        _ regions: [CandidateRegions.Region], of segment: SegmentSnapshot, shouldStop: () -> Bool
+    ) -> Bool {
+        for region in regions {
+            guard !shouldStop(), hasBudgetLeft(), scan(region, of: segment, shouldStop) else {
+                // The last document's line count may be incomplete, so drop that document.
+                if isBudgetExhausted, maxLines > 1, !found.isEmpty { found.removeLast() }
+                return false
+            }
+        }
+        return true
+    }
+
+    private mutating func scan(
+        _ region: CandidateRegions.Region, of segment: SegmentSnapshot, _ shouldStop: () -> Bool
+    ) -> Bool {
+        if let prefilter { return scanRegion(region, of: segment, prefilter, shouldStop) }
+        return scanRecords(region, of: segment, shouldStop)
+    }
+
+    /// Runs the prefilter once over all bytes of a region, including record headers and keys.
+    /// Candidates outside a value, or in a document that the query excludes, are ignored.
+    private mutating func scanRegion(
+        _ region: CandidateRegions.Region, of segment: SegmentSnapshot,
+        _ prefilter: RegionPrefilter,
+        _ shouldStop: () -> Bool
+    ) -> Bool {
+        let end = region.range.upperBound
+        var position = region.range.lowerBound
+        var offset = region.record
+        var stop = position
+        while position < end {
+            if position >= stop {
+                if stop > region.range.lowerBound, shouldStop() || !hasBudgetLeft() { return false }
+                let reached = min(end, position + Self.checkInterval)
+                work.scannedBytes += UInt64(reached - stop)
+                stop = reached
+            }
+            // A candidate may start before `stop` and end after it.
+            let last = min(end, stop + prefilter.maxLength - 1)
+            guard let candidate = prefilter.next(in: segment.bytes, from: position, to: last) else {
+                position = stop
+                continue
+            }
+            var record = segment.record(at: offset)
+            while offset + record.size <= candidate {
+                offset += record.size
+                record = segment.record(at: offset)
+            }
+            position = inspect(at: record, offset, of: segment, candidate: candidate, before: end)
+            if matcher.isStopped { return false }
+        }
+        work.scannedBytes += UInt64(end - stop)
+        return true
+    }
+
+    /// Verifies a prefilter candidate that lies in `record`. Returns the segment offset at which
+    /// the scan resumes.
+    private mutating func inspect(
+        at record: RecordView, _ offset: Int, of segment: SegmentSnapshot, candidate: Int,
+        before end: Int
+    ) -> Int {
+        let start = offset + record.valueStart
+        if candidate < start { return start }
+        let next = offset + record.size
+        // A document that already matched has passed the filters and may have more matching lines.
+        guard canCountMoreLines(record),
+            isLastFound(record) || !segment.isDead(at: offset) && task.isInScope(record, selector)
+        else {
+            if record.isCorruptSentinel { corruptSegment = segment.serial }
+            return next
+        }
+        guard isLastFound(record) || verifyIntegrity(record, of: segment) else { return next }
+        let lines = UnsafeRawBufferPointer(
+            rebasing: segment.bytes[start..<min(start + record.valueLength, end)])
+        let (isMatch, resumeOffset) = matcher.verify(around: candidate - start, in: lines)
+        if isMatch { add(record, 1) }
+        return canCountMoreLines(record) ? min(next, start + resumeOffset) : next
+    }
+
+    /// Searches the records of a region one at a time, without a prefilter.
+    private mutating func scanRecords(
+        _ region: CandidateRegions.Region, of segment: SegmentSnapshot, _ shouldStop: () -> Bool
+    ) -> Bool {
+        var offset = region.record
+        let end = region.range.upperBound
+        var counted = region.range.lowerBound
+        while offset < end {
+            let record = segment.record(at: offset)
+            if record.isCorruptSentinel { corruptSegment = segment.serial }
+            if canCountMoreLines(record), !segment.isDead(at: offset),
+                task.isInScope(record, selector),
+                verifyIntegrity(record, of: segment)
+            {
+                let start = offset + record.valueStart
+                let lines = (start..<start + record.valueLength).clamped(to: region.range)
+                inspect(into: record, UnsafeRawBufferPointer(rebasing: segment.bytes[lines]))
+                if matcher.isStopped { return false }
+            }
+            offset += record.size
+            if offset >= counted + Self.checkInterval || offset >= end {
+                work.scannedBytes += UInt64(max(0, min(offset, end) - counted))
+                counted = max(counted, min(offset, end))
+                if offset < end, shouldStop() || !hasBudgetLeft() { return false }
+            }
+        }
+        return true
+    }
+
+    private mutating func verifyIntegrity(_ record: RecordView, of segment: SegmentSnapshot) -> Bool
+    {
+        if segment.isIntact(record) { return true }
+        corruptSegment = segment.serial
+        return false
+    }
+
+    /// Searches `lines`, which are complete lines covering all or part of a document.
+    private mutating func inspect(into record: RecordView, _ lines: UnsafeRawBufferPointer) {
+        work.documents += 1
+        if !task.query.requiresMatchingLine {
+            if matcher.hasMatch(in: record.value.bytes) { add(record, 1) }
+        } else if maxLines == 1 {
+            if matcher.hasMatchingLine(in: lines) { add(record, 1) }
+        } else {
+            add(record, matcher.count(in: lines, upTo: maxLines))
+        }
+    }
+
+    /// Returns whether `record` is the last entry of `found`.
+    private func isLastFound(_ record: RecordView) -> Bool {
+        !found.isEmpty && found[found.count - 1].record.start == record.start
+    }
+
+    /// Returns whether the record's line count is still below `maxLines`.
+    private func canCountMoreLines(_ record: RecordView) -> Bool {
+        !isLastFound(record) || found[found.count - 1].lineCount < maxLines
+    }
+
+    private mutating func add(_ record: RecordView, _ lines: Int) {
+        guard lines > 0, !matcher.isStopped else { return }
+        if isLastFound(record) {
+            let last = found.count - 1
+            found[last].lineCount = min(maxLines, found[last].lineCount + lines)
+        } else {
+            // Without a prefilter, `inspect(into:_:)` has already counted the document.
+            if prefilter != nil { work.documents += 1 }
+            found.append(MatchedDocument(record: record, lineCount: lines))
+        }
+    }
+
+    /// Adds the index lookup statistics of a segment to `work`.
+    mutating func addWork(_ regions: CandidateRegions) { work += regions.work }
+
+    /// Returns whether one document matches, without adding it to `found`.
+    mutating func matches(_ record: RecordView) -> Bool {
+        work.documents += 1
+        work.scannedBytes += UInt64(record.size)
+        return matcher.hasMatch(in: record.value.bytes)
+    }
+
+    /// Clears `found` and restricts the rest of the scan to keys after `key`.
+    mutating func restart(after key: Key?) {
+        found = []
+        if let key { task.after = key }
+    }
+
+    /// Sorts `found` by key. Sorting can take long, so `pause` is called every 1,024 comparisons.
+    mutating func sort(pause: () -> Void) {
+        var comparisons = 0
+        found.sort {
+            comparisons += 1
+            if comparisons % 1024 == 0 { pause() }
+            return $0.record.precedes($1.record)
+        }
+    }
+}

@@ -1,0 +1,301 @@
+package import GrepvineDistCore
+import GrepvineSearch
+
+/// Schedules a node's searches round-robin and lets identical searches share one scan (G3).
+///
+/// Identical searches share a scan until it produces its first hits, which go to all of them. Each
+/// search then continues at its own rate with a copy of the scan's state, so a slow reader delays
+/// no other search and only its position has to be stored. A search whose snapshot is newer than
+/// that of a running identical scan does not join it, but waits until that scan has its first hits.
+package struct SearchScheduler {
+    /// A submitted search and the scan that it subscribes to.
+    private struct Subscriber {
+        var task: SearchTask
+        let deadline: Instant
+        var scan: UInt64
+        /// The subscriber's own copy of the search, once the shared scan has produced its first
+        /// hits.
+        var search: SnapshotSearch?
+        /// Flow control credit: the number of batches that may be produced before more are
+        /// requested.
+        var credit = SearchScheduler.prefetchBatches + 1
+        /// Whether another search started the scan.
+        var isShared: Bool
+        /// The time spent working on this search, excluding time spent waiting.
+        var workTime = Duration.zero
+        /// The time of the last report sent for this search.
+        var lastReportTime: Instant
+    }
+
+    /// One scan whose first batch is delivered to several identical searches.
+    private struct SharedScan {
+        var task: SearchTask
+        var subscribers: [UInt64]
+        /// Nil until the scan starts.
+        var search: SnapshotSearch?
+        /// The first batch, which every subscriber receives. Nil until it is ready.
+        var firstReport: SearchReport?
+        var workTime = Duration.zero
+        /// The ID of an identical scan of an older snapshot that must produce its first hits before
+        /// this one starts.
+        let predecessor: UInt64?
+    }
+
+    /// The fields that must be equal for two searches to share a scan.
+    private struct SharingKey: Hashable {
+        let query: GrepQuery
+        let partitions: PartitionSet
+        let after: Key?
+        let position: GrepPosition?
+
+        init(_ task: SearchTask) {
+            (query, partitions) = (task.query, task.partitions)
+            (after, position) = (task.after, task.position)
+        }
+    }
+
+    private var subscribers: [UInt64: Subscriber] = [:]
+    private var scans: [UInt64: SharedScan] = [:]
+    /// The ID of the most recent scan for each sharing key.
+    private var latestScans: [SharingKey: UInt64] = [:]
+    private var lastScanID: UInt64 = 0
+    /// The IDs of all searches in round-robin order, the most recently served last.
+    private var order: [UInt64] = []
+
+    /// The number of batches produced ahead of demand, so that the search keeps running while the
+    /// previous batch is in flight.
+    private static let prefetchBatches = 1
+    /// The length of one search's turn, and the interval between heartbeats to waiting searches.
+    private static let timeSlice = Duration.milliseconds(500)
+
+    package init() {}
+
+    /// Whether any search has credit for another batch.
+    package var hasWork: Bool { subscribers.values.contains { $0.credit > 0 } }
+
+    package mutating func submit(_ task: SearchTask, now: Instant) {
+        let key = SharingKey(task)
+        var subscriber = Subscriber(
+            task: task, deadline: now + task.timeout, scan: latestScans[key] ?? 0, isShared: true,
+            lastReportTime: now)
+        if !join(subscriber.scan, task) {
+            lastScanID += 1
+            let predecessor = scans[subscriber.scan].flatMap {
+                $0.firstReport == nil ? subscriber.scan : nil
+            }
+            scans[lastScanID] = SharedScan(
+                task: task, subscribers: [task.id], predecessor: predecessor)
+            latestScans[key] = lastScanID
+            (subscriber.scan, subscriber.isShared) = (lastScanID, false)
+        }
+        subscribers[task.id] = subscriber
+        order.append(task.id)
+    }
+
+    /// Adds a task to a scan that has not started or that reads the same snapshot; returns false
+    /// otherwise. A scan that has not started adopts the snapshot of its newest subscriber.
+    private mutating func join(_ scanID: UInt64, _ task: SearchTask) -> Bool {
+        guard let scan = scans[scanID], scan.search == nil || task.hasSameSnapshot(as: scan.task)
+        else {
+            return false
+        }
+        if scan.search == nil { scans[scanID]?.task = task }
+        scans[scanID]?.subscribers.append(task.id)
+        return true
+    }
+
+    /// Grants a search credit for one more batch.
+    package mutating func requestBatch(_ id: UInt64) {
+        guard let credit = subscribers[id]?.credit, credit <= Self.prefetchBatches else { return }
+        subscribers[id]?.credit = credit + 1
+    }
+
+    /// Consumes one credit for a report sent to a search.
+    private mutating func spendCredit(_ id: UInt64) {
+        guard let credit = subscribers[id]?.credit, credit > 0 else { return }
+        subscribers[id]?.credit = credit - 1
+    }
+
+    /// Cancels a search. The report accounts for the wasted work, unless other searches still share
+    /// the scan.
+    package mutating func cancel(_ id: UInt64) -> SearchReport? {
+        guard let subscriber = remove(id) else { return nil }
+        var report = SearchReport(id: id, state: .complete)
+        report.isCancelled = true
+        report.isShared = subscriber.subscriber.isShared
+        report.work =
+            (subscriber.subscriber.search ?? subscriber.scan?.search)?.work ?? SearchStats()
+        return report
+    }
+
+    /// Removes a search, and its scan if no subscriber remains. Otherwise the scan's work is
+    /// attributed to a remaining subscriber.
+    private mutating func remove(_ id: UInt64) -> (subscriber: Subscriber, scan: SharedScan?)? {
+        guard let subscriber = subscribers.removeValue(forKey: id) else { return nil }
+        order.removeAll { $0 == id }
+        let scan = scans[subscriber.scan]
+        scans[subscriber.scan]?.subscribers.removeAll { $0 == id }
+        if let successor = scans[subscriber.scan]?.subscribers.first {
+            if !subscriber.isShared, subscriber.search == nil {
+                subscribers[successor]?.isShared = false
+            }
+            return (subscriber, nil)
+        }
+        scans[subscriber.scan] = nil
+        if let scan, latestScans[SharingKey(scan.task)] == subscriber.scan {
+            latestScans[SharingKey(scan.task)] = nil
+        }
+        return (subscriber, scan)
+    }
+
+    /// Runs one time slice for the next search that has credit, and for all searches that share its
+    /// scan. Returns the reports to send.
+    package mutating func advance(
+        clock: () -> Instant, isCancelled: (UInt64) -> Bool = { _ in false }
+    ) -> [SearchReport] {
+        guard
+            let index = order.firstIndex(where: { subscribers[$0].map { $0.credit > 0 } ?? false }),
+            let subscriber = subscribers[order[index]]
+        else { return [] }
+        let id = order.remove(at: index)
+        order.append(id)
+        let reports = serve(id, subscriber, clock, isCancelled).map { report in
+            isCancelled(report.id) ? cancelledReport(report) : report
+        }
+        let now = clock()
+        for report in reports { subscribers[report.id]?.lastReportTime = now }
+        return reports + heartbeats(now: now)
+    }
+
+    /// Returns empty progress reports for searches that have waited a time slice for their turn,
+    /// because the coordinator treats silence as a failure.
+    private mutating func heartbeats(now: Instant) -> [SearchReport] {
+        order.filter { id in
+            subscribers[id].map { $0.credit > 0 && $0.lastReportTime + Self.timeSlice <= now }
+                ?? false
+        }.map { id in
+            spendCredit(id)
+            subscribers[id]?.lastReportTime = now
+            return SearchReport(id: id, state: .inProgress)
+        }
+    }
+}
+
+extension SearchScheduler {
+    private mutating func serve(
+        _ id: UInt64, _ subscriber: Subscriber, _ clock: () -> Instant,
+        _ isCancelled: (UInt64) -> Bool
+    ) -> [SearchReport] {
+        if subscriber.deadline <= clock() { return [finish(id, .timedOut)] }
+        if subscriber.search != nil { return [resume(id, clock, isCancelled)] }
+        if let front = scans[subscriber.scan]?.predecessor, let scan = scans[front],
+            scan.firstReport == nil
+        {
+            return runSlice(on: front, clock, isCancelled) + progressReports(subscriber.scan)
+        }
+        if scans[subscriber.scan]?.firstReport != nil { return fork(id) }
+        return runSlice(on: subscriber.scan, clock, isCancelled)
+    }
+
+    /// Returns the report for a search that was cancelled while it was running.
+    private mutating func cancelledReport(_ report: SearchReport) -> SearchReport {
+        if let report = cancel(report.id) { return report }
+        var report = report
+        (report.hits, report.isCancelled) = ([], true)
+        return report
+    }
+
+    /// Runs a shared scan for one time slice.
+    private mutating func runSlice(
+        on scanID: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
+    ) -> [SearchReport] {
+        guard let scan = scans[scanID] else { return [] }
+        var search: SnapshotSearch
+        do throws(PatternError) {
+            // Move the search out of the dictionary to avoid a copy-on-write.
+            if let started = scans[scanID]?.search.take() {
+                search = started
+            } else {
+                search = try SnapshotSearch(scan.task)
+            }
+        } catch {
+            // The coordinator compiled this pattern successfully, so it must be running a different
+            // version.
+            return scan.subscribers.map { finish($0, .unavailable) }
+        }
+        let start = clock()
+        let deadlines = scan.subscribers.map { ($0, subscribers[$0]!.deadline) }
+        let sliceEnd = deadlines.map(\.1).filter { $0 > start }.reduce(start + Self.timeSlice, min)
+        var report = search.report(
+            shouldStop: {
+                let now = clock()
+                return deadlines.allSatisfy { $0.1 <= now || isCancelled($0.0) }
+            },
+            shouldYield: { clock() >= sliceEnd })
+        scans[scanID]?.workTime += clock() - start
+        scans[scanID]?.search = search
+        guard !report.hits.isEmpty || report.state.isFinal else { return progressReports(scanID) }
+        report.work.nanoseconds = 0
+        scans[scanID]?.firstReport = report
+        return waiting(scan).flatMap { fork($0) }
+    }
+
+    /// Returns an empty progress report for each subscriber of the scan that has credit.
+    private mutating func progressReports(_ scanID: UInt64) -> [SearchReport] {
+        (scans[scanID].map(waiting) ?? []).map {
+            spendCredit($0)
+            return SearchReport(id: $0, state: .inProgress)
+        }
+    }
+
+    private func waiting(_ scan: SharedScan) -> [UInt64] {
+        scan.subscribers.filter { subscribers[$0].map { $0.credit > 0 } ?? false }
+    }
+
+    /// Gives a subscriber its own copy of the shared search and delivers the first batch.
+    private mutating func fork(_ id: UInt64) -> [SearchReport] {
+        guard let subscriber = subscribers[id], let scan = scans[subscriber.scan],
+            let firstReport = scan.firstReport,
+            let search = scan.search
+        else { return [] }
+        subscribers[id]?.search = search.forked(for: subscriber.task)
+        subscribers[id]?.workTime = scan.workTime
+        return [deliver(firstReport, to: id)]
+    }
+
+    private mutating func resume(
+        _ id: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
+    ) -> SearchReport {
+        var search = subscribers[id]!.search.take()!
+        let deadline = subscribers[id]!.deadline
+        let start = clock()
+        let report = search.report(
+            shouldStop: { clock() >= deadline || isCancelled(id) },
+            shouldYield: { clock() >= start + Self.timeSlice })
+        subscribers[id]?.workTime += clock() - start
+        subscribers[id]?.search = search
+        return deliver(report, to: id)
+    }
+
+    private mutating func deliver(_ report: SearchReport, to id: UInt64) -> SearchReport {
+        guard let subscriber = subscribers[id] else { return report }
+        var report = report
+        report.id = id
+        report.isShared = subscriber.isShared
+        spendCredit(id)
+        guard report.state.isFinal else { return report }
+        report.work.nanoseconds = UInt64(subscriber.workTime / .nanoseconds(1))
+        _ = remove(id)
+        return report
+    }
+
+    /// Ends a search that may still share a scan, and returns its final report.
+    private mutating func finish(_ id: UInt64, _ state: SearchState) -> SearchReport {
+        var report = SearchReport(id: id, state: state)
+        if let subscriber = subscribers[id] {
+            report.work =
+                (subscriber.search ?? scans[subscriber.scan]?.search)?.work ?? SearchStats()
+        }
+        return deliver(report, to: id)
+    }
+}

@@ -1,0 +1,247 @@
+import GrepvineDistCore
+package import GrepvineSearch
+import GrepvineStorage
+
+/// A running search over a snapshot of this node's segments. It normally finds all matching
+/// documents first, segment by segment, sorts them by key, and then builds their hits one batch at
+/// a time on demand. Memory use is therefore a few words per matching document, regardless of
+/// document size.
+///
+/// A query with a limit or a narrow key prefix visits documents in key order instead, as long as
+/// that is estimated to be cheaper.
+package struct SnapshotSearch {
+    private var task: SearchTask
+    private var scanner: DocumentScanner
+    private var iterator: KeyOrderIterator?
+    /// The number of bytes that key-order iteration may visit before the search falls back to a
+    /// scan.
+    private var maxIteratedBytes = Int.max
+    private var regions: [CandidateRegions] = []
+    private var isPrepared = false
+    private var nextSegment = 0
+    private var nextDocument = 0
+    private var matchingLines = 0
+    private var documents = 0
+
+    /// The target size of one batch, in bytes.
+    private static let batchBytes = 64 << 10
+    /// A scan of at most this many bytes is too cheap to be worth replacing with key-order
+    /// iteration.
+    private static let minBytesForKeyOrder = 4 << 20
+
+    package init(_ task: SearchTask) throws(PatternError) {
+        self.task = task
+        scanner = try DocumentScanner(task)
+    }
+
+    /// Returns the next batch, which may be empty. `shouldStop` ends the search early.
+    /// `shouldYield` ends only this batch, so that the requester learns that the search is still
+    /// running.
+    package mutating func report(shouldStop: () -> Bool, shouldYield: () -> Bool) -> SearchReport {
+        // The matcher polls too, because a single document may outlast the deadline.
+        withoutActuallyEscaping(shouldStop) { shouldStop in
+            scanner.matcher.shouldStop = shouldStop
+            defer { scanner.matcher.shouldStop = nil }
+            let report = nextReport(shouldStop: shouldStop, shouldYield: shouldYield)
+            guard let corruptSegment = scanner.corruptSegment ?? iterator?.corruptSegment else {
+                return report
+            }
+            // Reject the search, so that the coordinator retries it on another owner.
+            var rejection = SearchReport.rejection(task.id, .unavailable)
+            rejection.corruptSegment = corruptSegment
+            return rejection
+        }
+    }
+
+    private mutating func nextReport(
+        shouldStop: () -> Bool, shouldYield: () -> Bool
+    ) -> SearchReport {
+        // This owner rejected every requested partition.
+        if task.partitions.isEmpty { return finalReport(.complete) }
+        if !isPrepared, !prepare(shouldStop: shouldStop), isInterrupted {
+            return finalReport(.timedOut)
+        }
+        if iterator != nil,
+            let report = nextBatchInKeyOrder(shouldStop: shouldStop, shouldYield: shouldYield)
+        {
+            return report
+        }
+        while nextSegment < regions.count {
+            let segment = task.snapshot[nextSegment]
+            scanner.addWork(regions[nextSegment])
+            let isComplete = scanner.scan(
+                regions[nextSegment].regions, of: segment, shouldStop: shouldStop)
+            if !isComplete, isInterrupted { return finalReport(.timedOut) }
+            nextSegment = isComplete ? nextSegment + 1 : regions.count
+            if nextSegment == regions.count {
+                scanner.sort { _ = shouldStop() }
+            } else if shouldYield() {
+                return SearchReport(id: task.id, state: .inProgress)
+            }
+        }
+        return nextBatchOfFound(shouldStop: shouldStop)
+    }
+
+    private mutating func nextBatchOfFound(shouldStop: () -> Bool) -> SearchReport {
+        var batch = Batch(maxHits: task.maxBatchDocuments)
+        while nextDocument < scanner.found.count, !limitReached, !batch.isFull {
+            if shouldStop() { return finalReport(.timedOut, batch.hits) }
+            let candidate = scanner.found[nextDocument]
+            nextDocument += 1
+            let hit = makeHit(candidate)
+            if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
+            if let hit { add(hit, to: &batch) }
+        }
+        if nextDocument >= scanner.found.count || limitReached {
+            return finalReport(finalState, batch.hits)
+        }
+        return SearchReport(id: task.id, hits: batch.hits, state: .inProgress)
+    }
+
+    /// Whether an early end of the scan makes its results unusable. A scan that only exhausted its
+    /// byte budget still returns the documents it found.
+    private var isInterrupted: Bool { !scanner.isBudgetExhausted }
+
+    private var finalState: SearchState {
+        scanner.isBudgetExhausted ? .byteLimitReached : .complete
+    }
+
+    /// Statistics of the work done so far.
+    var work: SearchStats { scanner.work }
+
+    /// Returns a copy of this search that continues from the current position for another task.
+    func forked(for task: SearchTask) -> SnapshotSearch {
+        var copy = self
+        copy.task = task
+        return copy
+    }
+
+    private struct Batch {
+        var hits: [DocumentHit] = []
+        var size = 0
+
+        let maxHits: Int
+
+        var isFull: Bool { size >= SnapshotSearch.batchBytes || hits.count >= maxHits }
+    }
+
+    private mutating func add(_ hit: DocumentHit, to batch: inout Batch) {
+        matchingLines += hit.matchingLines
+        documents += 1
+        batch.size += hit.size
+        batch.hits.append(hit)
+    }
+
+    /// Whether this node has exceeded the limit of the entire query, so that further hits are not
+    /// needed.
+    private var limitReached: Bool {
+        guard let limit = task.query.limit else { return false }
+        return (task.query.output == .lines ? matchingLines : documents) > limit
+    }
+
+    private func finalReport(_ state: SearchState, _ hits: [DocumentHit] = []) -> SearchReport {
+        var report = SearchReport(id: task.id, hits: hits, state: state)
+        report.work = scanner.work
+        return report
+    }
+
+    /// Builds the hit of a matching document. Count-only queries reuse the line count from the
+    /// scan.
+    private mutating func makeHit(_ candidate: DocumentScanner.MatchedDocument) -> DocumentHit? {
+        let record = candidate.record
+        guard !hasExpired(record) else { return nil }
+        let (key, version) = (Key(Array(record.key)), record.version)
+        if task.query.requiresMatchingLine, scanner.matcher.needsOnlyLineCount(record.value) {
+            return DocumentHit(key: key, version: version, matchingLines: candidate.lineCount)
+        }
+        return scanner.matcher.search(
+            record.value.bytes, key: key, version: version, after: task.position)
+    }
+
+    /// Checks expiry again, because a task that joined a shared scan may have a later time than the
+    /// scan.
+    private func hasExpired(_ record: RecordView) -> Bool {
+        record.expiry.map { $0 <= task.time } ?? false
+    }
+}
+
+extension SnapshotSearch {
+    /// Queries the indexes and chooses between a scan and key-order iteration. Returns false if it
+    /// was stopped early.
+    private mutating func prepare(shouldStop: () -> Bool) -> Bool {
+        isPrepared = true
+        for segment in task.snapshot {
+            if shouldStop() { return false }
+            regions.append(CandidateRegions(segment, scanner.plan))
+        }
+        let candidateBytes = regions.reduce(0) { $0 + $1.bytes }
+        let unindexedBytes = regions.reduce(0) {
+            $0 + $1.unindexed.reduce(0) { $0 + $1.range.count }
+        }
+        guard task.query.limit != nil || !task.query.keyPrefix.isEmpty,
+            candidateBytes > Self.minBytesForKeyOrder, unindexedBytes < candidateBytes / 4
+        else { return true }
+        let total = task.snapshot.reduce(0) { $0 + $1.tail }
+        var iterator = KeyOrderIterator(task, scanner.selector)
+        let all = regions.reduce(1) { $0 + $1.documentCount }
+        let expected = total / all * iterator.documentCount
+        if task.query.limit == nil, expected > candidateBytes / 2 { return true }
+        maxIteratedBytes = expected <= candidateBytes / 2 ? .max : candidateBytes / 8
+        for (number, segment) in task.snapshot.enumerated() {
+            guard scanner.scan(regions[number].unindexed, of: segment, shouldStop: shouldStop)
+            else {
+                nextSegment = regions.count
+                scanner.sort { _ = shouldStop() }
+                return false
+            }
+        }
+        scanner.sort { _ = shouldStop() }
+        iterator.start(with: scanner.found)
+        self.iterator = iterator
+        return true
+    }
+
+    /// Returns the next batch of a key-order iteration. Returns nil when the search falls back to a
+    /// scan, which resumes after the last visited key.
+    private mutating func nextBatchInKeyOrder(shouldStop: () -> Bool, shouldYield: () -> Bool)
+        -> SearchReport?
+    {
+        guard var iterator else { return nil }
+        var batch = Batch(maxHits: task.maxBatchDocuments)
+        var steps = 0
+        while iterator.visitedBytes <= maxIteratedBytes, !batch.isFull {
+            steps += 1
+            if steps % 64 == 0 {
+                if shouldStop() { return finalReport(.timedOut, batch.hits) }
+                if shouldYield() { break }
+            }
+            guard !limitReached, let item = iterator.next() else {
+                return finalReport(.complete, batch.hits)
+            }
+            guard item.isKnownMatch || scanner.hasBudgetLeft() else {
+                return finalReport(.byteLimitReached, batch.hits)
+            }
+            let isMatch = item.isKnownMatch || scanner.matches(item.record)
+            if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
+            guard isMatch, !hasExpired(item.record) else { continue }
+            let hit = scanner.matcher.search(
+                item.record.value.bytes, key: Key(Array(item.record.key)),
+                version: item.record.version, after: task.position)
+            if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
+            if let hit { add(hit, to: &batch) }
+        }
+        guard iterator.visitedBytes > maxIteratedBytes else {
+            self.iterator = iterator
+            return SearchReport(id: task.id, hits: batch.hits, state: .inProgress)
+        }
+        self.iterator = nil
+        scanner.restart(after: iterator.lastKey)
+        return batch.hits.isEmpty
+            ? nil : SearchReport(id: task.id, hits: batch.hits, state: .inProgress)
+    }
+}
+
+extension DocumentHit {
+    /// The approximate size of the hit in a reply, in bytes.
+    package var size: Int { lines.reduce(key.bytes.count + 64) { $0 + $1.text.count + 32 } }
+}

@@ -1,0 +1,234 @@
+import CLua
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineEngine
+
+/// One execution of a Lua script (decision 0034). The script's commands read and change a
+/// `TransactionContext`, not the store, so the script can be rerun.
+final class LuaScriptRun {
+    /// Limits a script to a few tenths of a second, because it blocks the node's thread.
+    private static let maxInstructions: Int32 = 20_000_000
+    private static let maxMemory = 32 << 20
+    /// Maximum nesting depth of tables in a script's reply.
+    private static let maxReplyDepth = 7
+    private static let maxReplyElements = 1 << 20
+
+    private var context: TransactionContext
+    /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
+    /// make the reply arbitrarily large.
+    private var replyElements = 0
+    /// Supplies assumed values for keys that have not been read yet, so that the script can
+    /// continue. If nil, the script is rerun for each such key.
+    private let assume: ScriptAssumption?
+
+    private init(_ context: TransactionContext, _ assume: ScriptAssumption?) {
+        self.context = context
+        self.assume = assume
+    }
+
+    /// Runs a script with the given `KEYS` and `ARGV`. If the script fails, its writes are
+    /// discarded.
+    static func run(
+        _ text: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
+        in context: inout TransactionContext, assuming assume: ScriptAssumption? = nil
+    ) -> CommandReply {
+        let run = LuaScriptRun(context, assume)
+        let reply = run.run(text, keys, arguments)
+        guard run.context.missingInput == nil else {
+            context = run.context
+            return reply
+        }
+        if case .error = reply { return reply }
+        context = run.context
+        return reply
+    }
+
+    private func run(
+        _ text: [UInt8], _ keys: [[UInt8]], _ arguments: ArraySlice<[UInt8]>
+    ) -> CommandReply {
+        let opaqueSelf = Unmanaged.passUnretained(self).toOpaque()
+        let opened = grepvine_lua_open(
+            Self.maxMemory, Self.maxInstructions,
+            { opaqueSelf, state, count in
+                let run = Unmanaged<LuaScriptRun>.fromOpaque(opaqueSelf!).takeUnretainedValue()
+                return run.call(state!, count)
+            }, opaqueSelf)
+        guard let lua = opened else {
+            return .error("OOM not enough memory to start the Lua interpreter")
+        }
+        defer { grepvine_lua_close(lua) }
+        let state = grepvine_lua_state(lua)!
+        pushVersion(state)
+        push(keys[...], "KEYS", state)
+        push(arguments, "ARGV", state)
+        let failed = text.withUnsafeBytes { bytes in
+            grepvine_lua_run(
+                lua, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), text.count)
+        }
+        guard failed == 0 else {
+            let isTable = lua_type(state, -1) == LUA_TTABLE
+            let scriptError = isTable ? field("err", of: lua_gettop(state), state) : nil
+            return .error(
+                Self.withErrorPrefix(scriptError.map { Array($0.utf8) } ?? string(-1, state)))
+        }
+        return reply(-1, state, depth: 0)
+    }
+
+    /// Prepends `ERR` unless the message already starts with an upper-case error prefix. Command
+    /// errors have one; Lua's own errors do not.
+    private static func withErrorPrefix(_ text: [UInt8]) -> String {
+        let code = text.prefix { (65...90).contains($0) }
+        let hasCode = code.count > 2 && text.dropFirst(code.count).first == UInt8(ascii: " ")
+        return (hasCode ? "" : "ERR ") + String(decoding: text, as: UTF8.self)
+    }
+
+    /// Compiles a script without running it. Returns the error reply, or nil if the script is
+    /// valid.
+    static func compileError(in text: [UInt8]) -> String? {
+        let noCallback: grepvine_lua_call = { _, _, _ in 0 }
+        guard let lua = grepvine_lua_open(maxMemory, maxInstructions, noCallback, nil) else {
+            return "OOM not enough memory to start the Lua interpreter"
+        }
+        defer { grepvine_lua_close(lua) }
+        let failed = text.withUnsafeBytes { bytes in
+            grepvine_lua_check(
+                lua, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), text.count)
+        }
+        guard failed != 0, let error = lua_tolstring(grepvine_lua_state(lua), -1, nil) else {
+            return nil
+        }
+        return "ERR Error compiling script (new function): \(String(cString: error))"
+    }
+
+    /// Sets `redis.REDIS_VERSION` and `redis.REDIS_VERSION_NUM`, which has one byte per version
+    /// component.
+    private func pushVersion(_ state: OpaquePointer) {
+        let text = ServerVersion.redisVersion
+        let number = text.split(separator: ".").reduce(0) { $0 << 8 | (Int($1) ?? 0) }
+        lua_getfield(state, LUA_GLOBALSINDEX, "redis")
+        push(Array(text.utf8), state)
+        lua_setfield(state, -2, "REDIS_VERSION")
+        lua_pushnumber(state, Double(number))
+        lua_setfield(state, -2, "REDIS_VERSION_NUM")
+        lua_settop(state, -2)
+    }
+
+    /// Sets the global `name` to an array of strings.
+    private func push(_ strings: ArraySlice<[UInt8]>, _ name: String, _ state: OpaquePointer) {
+        lua_createtable(state, Int32(clamping: strings.count), 0)
+        for (index, string) in strings.enumerated() {
+            push(string, state)
+            lua_rawseti(state, -2, Int32(clamping: index + 1))
+        }
+        lua_setfield(state, LUA_GLOBALSINDEX, name)
+    }
+
+    func push(_ string: [UInt8], _ state: OpaquePointer) {
+        string.withUnsafeBytes { bytes in
+            lua_pushlstring(
+                state, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), string.count)
+        }
+    }
+
+    func string(_ index: Int32, _ state: OpaquePointer) -> [UInt8] {
+        var length = 0
+        guard let start = lua_tolstring(state, index, &length) else { return [] }
+        return Array(UnsafeRawBufferPointer(start: start, count: length))
+    }
+
+    /// Executes one `redis.call` or library call and pushes its result. Returns 1 if that is an
+    /// error message, otherwise 0.
+    private func call(_ state: OpaquePointer, _ count: Int32) -> Int32 {
+        if lua_type(state, 1) == LUA_TSTRING, string(1, state).first == UInt8(ascii: " ") {
+            return callLibrary(state, count)
+        }
+        let command = (1...count).map { string($0, state) }
+        var reply = context.performInScript(command)
+        while let assume, case .keys(let keys)? = context.missingInput {
+            assume(keys, &context)
+            reply = context.performInScript(command)
+        }
+        if case .error(let text) = reply {
+            push(Array(text.utf8), state)
+            return 1
+        }
+        push(reply, state)
+        return 0
+    }
+
+    /// Pushes a reply using Redis's RESP2-to-Lua conversion: null becomes false and a status
+    /// becomes a table.
+    private func push(_ reply: CommandReply, _ state: OpaquePointer) {
+        switch reply {
+        case .null: lua_pushboolean(state, 0)
+        case .integer(let number): lua_pushnumber(state, Double(number))
+        case .bytes(let bytes): push(bytes, state)
+        case .ok: push("OK", named: "ok", state)
+        case .status(let text): push(text, named: "ok", state)
+        case .error(let text): push(text, named: "err", state)
+        case .double(let number): push(Array(number.shortestText.utf8), state)
+        case .streams(let replies):
+            push(
+                .array(
+                    stride(from: 0, to: replies.count, by: 2).map {
+                        .array([replies[$0], replies[$0 + 1]])
+                    }), state)
+        case .array, .map, .pairs, .set:
+            lua_createtable(state, Int32(clamping: reply.elements.count), 0)
+            for (index, reply) in reply.elements.enumerated() {
+                push(reply, state)
+                lua_rawseti(state, -2, Int32(clamping: index + 1))
+            }
+        }
+    }
+
+    private func push(_ text: String, named name: String, _ state: OpaquePointer) {
+        lua_createtable(state, 0, 1)
+        push(Array(text.utf8), state)
+        lua_setfield(state, -2, name)
+    }
+
+    /// Converts a Lua value to a reply as Redis does: numbers are truncated to integers and arrays
+    /// end at the first nil.
+    private func reply(_ index: Int32, _ state: OpaquePointer, depth: Int) -> CommandReply {
+        switch lua_type(state, index) {
+        case LUA_TNUMBER:
+            let number = lua_tonumber(state, index)
+            return .integer(Int64(exactly: number.rounded(.towardZero)) ?? .min)
+        case LUA_TSTRING: return .bytes(string(index, state))
+        case LUA_TBOOLEAN: return lua_toboolean(state, index) == 1 ? .integer(1) : .null
+        case LUA_TTABLE:
+            guard depth < Self.maxReplyDepth, replyElements < Self.maxReplyElements,
+                lua_checkstack(state, 4) == 1
+            else {
+                return .error(
+                    "ERR script reply exceeds the limit of \(Self.maxReplyElements) elements or"
+                        + " \(Self.maxReplyDepth) nesting levels")
+            }
+            return table(index, state, depth: depth)
+        default: return .null
+        }
+    }
+
+    private func table(_ index: Int32, _ state: OpaquePointer, depth: Int) -> CommandReply {
+        let table = index < 0 ? lua_gettop(state) + 1 + index : index
+        if let text = field("err", of: table, state) { return .error(text) }
+        if let text = field("ok", of: table, state) { return text == "OK" ? .ok : .status(text) }
+        var replies: [CommandReply] = []
+        while true {
+            lua_rawgeti(state, table, Int32(clamping: replies.count + 1))
+            defer { lua_settop(state, -2) }
+            if lua_type(state, -1) == LUA_TNIL { return .array(replies) }
+            replyElements += 1
+            replies.append(reply(-1, state, depth: depth + 1))
+        }
+    }
+
+    private func field(_ name: String, of table: Int32, _ state: OpaquePointer) -> String? {
+        push(Array(name.utf8), state)
+        lua_rawget(state, table)
+        defer { lua_settop(state, -2) }
+        guard lua_type(state, -1) == LUA_TSTRING else { return nil }
+        return String(decoding: string(-1, state), as: UTF8.self)
+    }
+}

@@ -1,0 +1,65 @@
+/// Maps each scalar to the canonical member of its case-folding class: the lowercase ASCII letter
+/// if the class has one, otherwise the lowest scalar. For example, the Kelvin sign maps to k.
+/// Folding never makes text longer.
+///
+/// Both the indexed text and a query's strings are folded. One index therefore serves
+/// case-sensitive and case-insensitive searches, and a query need not enumerate the case variants
+/// of its letters.
+struct CaseFoldTable: Sendable {
+    static let shared = CaseFoldTable()
+
+    /// The folded value of each byte. Bytes above 0x7f map to themselves.
+    let ascii: [UInt8]
+    /// A hash of the table, stored in each index. An index built with another Unicode version must
+    /// not be used.
+    let digest: UInt32
+    /// The table in pages of 256 scalars. Page 0 is a placeholder for all ranges without cased
+    /// scalars.
+    private let pages: [UInt32]
+    private let pageOfBlock: [UInt16]
+
+    /// The exclusive upper bound of scalars that have case.
+    private static let end: UInt32 = 0x2_0000
+
+    @inline(__always)
+    func folded(_ scalar: UInt32) -> UInt32 {
+        guard scalar < Self.end else { return scalar }
+        let page = Int(pageOfBlock[Int(scalar >> 8)])
+        guard page > 0 else { return scalar }
+        return pages[page << 8 | Int(scalar & 0xff)]
+    }
+
+    private init() {
+        var pages = [UInt32](repeating: 0, count: 256)
+        var pageOfBlock = [UInt16](repeating: 0, count: Int(Self.end >> 8))
+        var digest: UInt32 = 0x811c_9dc5
+        for (scalar, canonical) in Self.pairs() {
+            let block = Int(scalar >> 8)
+            if pageOfBlock[block] == 0 {
+                pageOfBlock[block] = UInt16(pages.count >> 8)
+                pages += (0..<256).map { UInt32(block) << 8 | $0 }
+            }
+            pages[Int(pageOfBlock[block]) << 8 | Int(scalar & 0xff)] = canonical
+            digest = (digest ^ (scalar << 8 ^ canonical)) &* 0x0100_0193
+        }
+        self.pages = pages
+        self.pageOfBlock = pageOfBlock
+        self.digest = digest
+        ascii = (0...255).map { byte in
+            (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte
+        }
+    }
+
+    /// Returns each scalar that has case variants with its canonical scalar, in ascending order.
+    private static func pairs() -> [(UInt32, UInt32)] {
+        var canonicalScalars: [UInt32: UInt32] = [:]
+        for value in UInt32(0x41)..<end where canonicalScalars[value] == nil {
+            guard let scalar = Unicode.Scalar(value), scalar.properties.changesWhenCaseMapped
+            else { continue }
+            let equivalents = CaseFolding.closure(of: ScalarSet(value)).ranges.flatMap { Array($0) }
+            let canonical = equivalents.first { (0x61...0x7a).contains($0) } ?? equivalents[0]
+            for member in equivalents { canonicalScalars[member] = canonical }
+        }
+        return canonicalScalars.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+    }
+}

@@ -1,0 +1,30 @@
+/// Three consecutive bytes of case-folded text. A line feed represents the start or end of a line.
+/// It is never the middle byte, because no match spans two lines.
+struct Trigram: Hashable, Sendable {
+    /// The three bytes in the low 24 bits, the first byte most significant.
+    let bits: UInt32
+
+    /// A reserved trigram that no text produces. Its posting list holds the unindexed blocks, which
+    /// are candidates for every query.
+    static let unindexedMarker = Trigram(bits: 0x0a0a0a)
+    /// A reserved trigram whose posting list holds the blocks in which only ASCII trigrams are
+    /// indexed.
+    static let asciiOnlyMarker = Trigram(bits: 0x0a0a8a)
+
+    var isASCII: Bool { bits & 0x80_8080 == 0 }
+
+    /// Returns the distinct trigrams of `text`, ordered by estimated frequency, rarest first.
+    static func all(of text: [UInt8]) -> [Trigram] {
+        guard text.count >= 3 else { return [] }
+        var seen: Set<Trigram> = []
+        var found: [(trigram: Trigram, rarity: Int)] = []
+        for index in 0..<text.count - 2 where text[index + 1] != 10 {
+            let bytes = text[index...index + 2]
+            let trigram = Trigram(bits: bytes.reduce(0) { $0 << 8 | UInt32($1) })
+            guard seen.insert(trigram).inserted else { continue }
+            found.append((trigram, bytes.reduce(0) { $0 + ByteFrequency.rarity(of: $1) }))
+        }
+        found.sort { ($1.rarity, $0.trigram.bits) < ($0.rarity, $1.trigram.bits) }
+        return found.map(\.trigram)
+    }
+}

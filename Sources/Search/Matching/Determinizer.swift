@@ -1,0 +1,155 @@
+/// Computes the transitions of the lazy DFA by subset construction. An NFA state is a Glushkov
+/// position and the `UTF8Automaton` row reached within its scalar, packed as `position << 16 |
+/// row`.
+struct Determinizer: Sendable {
+    let utf8: UTF8Automaton
+    /// The NFA states that are active at the start of a line, in addition to `unanchoredStarts`.
+    private(set) var lineStart: [UInt32] = []
+    private let automaton: GlushkovNFA
+    /// The NFA states that are active at every byte, because a match may start anywhere.
+    private var unanchoredStarts: [UInt32] = []
+    /// The number of NFA states and transitions visited so far.
+    private(set) var work = 0
+
+    /// The set under construction. `previous` is the kind of the character that the current byte
+    /// completed.
+    private var targets: [UInt32] = []
+    private var previous = CharacterKind.invalid
+    /// The `UTF8Automaton` row that detects invalid UTF-8 after the current byte.
+    private var invalid: UInt16 = 0
+    /// For each position, the generation in which it was last added, to avoid duplicates.
+    private var added: [Int]
+    private var generation = 0
+
+    /// Pseudo-positions: `accept` checks the character after a match, and the others classify the
+    /// preceding character.
+    private static let accept: UInt32 = 0xffff
+    private static let previousWord: UInt32 = 0xfffe
+    private static let previousNonWord: UInt32 = 0xfffd
+    private static let previousInvalid: UInt32 = 0xfffc
+
+    init(_ automaton: GlushkovNFA) throws(PatternError) {
+        self.automaton = automaton
+        added = Array(repeating: 0, count: automaton.positionCount)
+        utf8 = try UTF8Automaton(automaton.sets, hasWordAssertions: automaton.hasWordAssertions)
+        if automaton.hasWordAssertions {
+            unanchoredStarts = [
+                Self.previousWord << 16 | UInt32(utf8.word),
+                Self.previousNonWord << 16 | UInt32(utf8.nonWord),
+            ]
+            // Only an empty match between invalid bytes could be reported wrongly inside a valid
+            // scalar.
+            let isEmptyMatch = automaton.startTransitions[CharacterKind.invalid.rawValue].contains {
+                $0.target == GlushkovNFA.Transition.accept && $0.kinds.contains(.invalid)
+            }
+            if isEmptyMatch {
+                unanchoredStarts.append(Self.previousInvalid << 16 | UInt32(utf8.invalid))
+            }
+        } else {
+            begin()
+            _ = add(automaton.startTransitions[CharacterKind.nonWord.rawValue][...])
+            unanchoredStarts = targets
+        }
+        begin()
+        _ = add(automaton.startTransitions[CharacterKind.lineEdge.rawValue][...])
+        lineStart = Self.unique(targets).filter { !unanchoredStarts.contains($0) }
+    }
+
+    /// Returns the sorted NFA states after one byte of the given class, or nil if that byte
+    /// completes a match.
+    mutating func targets(of set: [UInt32], _ byteClass: Int) -> [UInt32]? {
+        begin()
+        for nfaState in set {
+            guard advance(nfaState, byteClass) else { return nil }
+        }
+        for nfaState in unanchoredStarts {
+            guard advance(nfaState, byteClass) else { return nil }
+        }
+        if automaton.hasWordAssertions {
+            guard add(automaton.startTransitions[previous.rawValue][...]) else { return nil }
+        }
+        return Self.unique(targets)
+    }
+
+    private mutating func begin() {
+        generation += 1
+        targets.removeAll(keepingCapacity: true)
+        previous = .invalid
+        invalid = utf8.invalid
+    }
+
+    /// Advances one NFA state by a byte. Returns false if that completes a match.
+    private mutating func advance(_ nfaState: UInt32, _ byteClass: Int) -> Bool {
+        work += 1
+        let target = utf8.target(of: UInt16(truncatingIfNeeded: nfaState), byteClass)
+        if target == UTF8Automaton.dead { return true }
+        let position = nfaState >> 16
+        if target != UTF8Automaton.accept {
+            targets.append(position << 16 | UInt32(target))
+            if position == Self.previousInvalid {
+                invalid = utf8.invalidAfterPrefix[target] ?? invalid
+            }
+            return true
+        }
+        switch position {
+        case Self.accept: return false
+        case Self.previousWord: previous = .word
+        case Self.previousNonWord: previous = .nonWord
+        case Self.previousInvalid: break
+        default: return add(automaton.transitions(after: Int(position)))
+        }
+        return true
+    }
+
+    /// Adds the targets of `transitions`. Returns false if one is a match that needs no look-ahead.
+    private mutating func add(_ transitions: ArraySlice<GlushkovNFA.Transition>) -> Bool {
+        work += transitions.count
+        for transition in transitions {
+            if transition.target != GlushkovNFA.Transition.accept {
+                guard added[Int(transition.target)] != generation else { continue }
+                added[Int(transition.target)] = generation
+                let root = utf8.roots[automaton.setOfPosition[Int(transition.target)]]
+                targets.append(UInt32(transition.target) << 16 | UInt32(root))
+            } else if transition.kinds == .all {
+                return false
+            } else {
+                addLookahead(for: transition.kinds)
+            }
+        }
+        return true
+    }
+
+    private mutating func addLookahead(for kinds: CharacterKindSet) {
+        let accept = Self.accept << 16
+        if kinds.contains(.lineEdge) { targets.append(accept | UInt32(utf8.lineEnd)) }
+        guard automaton.hasWordAssertions else { return }
+        if kinds.contains(.word) { targets.append(accept | UInt32(utf8.word)) }
+        if kinds.contains(.nonWord) { targets.append(accept | UInt32(utf8.nonWord)) }
+        if kinds.contains(.invalid) { targets.append(accept | UInt32(invalid)) }
+    }
+
+    private static func unique(_ nfaStates: [UInt32]) -> [UInt32] {
+        var ordered = nfaStates.sorted()
+        var uniqueCount = 0
+        for index in ordered.indices where index == 0 || ordered[index] != ordered[uniqueCount - 1]
+        {
+            ordered[uniqueCount] = ordered[index]
+            uniqueCount += 1
+        }
+        ordered.removeSubrange(uniqueCount...)
+        return ordered
+    }
+
+    /// A scanner for the bytes that can start a match from the idle state. Nil if those bytes are
+    /// too many or too common, or if the pattern depends on line starts or word boundaries.
+    var accelerator: ByteRangeScanner? {
+        guard !automaton.hasWordAssertions, lineStart.isEmpty else { return nil }
+        let canStartMatch = (0..<256).map { byte in
+            unanchoredStarts.contains { nfaState in
+                let row = UInt16(truncatingIfNeeded: nfaState)
+                return utf8.target(of: row, Int(utf8.classes[byte])) != UTF8Automaton.dead
+            }
+        }
+        return ByteRangeScanner(canStartMatch)
+    }
+}

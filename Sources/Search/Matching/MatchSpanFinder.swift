@@ -1,0 +1,170 @@
+/// Finds the byte ranges of the matches in a line, with leftmost-first semantics as in ripgrep. It
+/// runs only on lines that are returned.
+///
+/// A reverse DFA pass first records, for each offset, the NFA positions that can still reach a
+/// match. A forward pass then follows each match once, always taking the highest-priority viable
+/// transition. The time is linear in the line, regardless of the number of matches and of how far
+/// failed alternatives would extend.
+struct MatchSpanFinder: Sendable {
+    /// A part of a long line that the reverse DFA reads in one call.
+    private struct Window {
+        var range: Range<Int>
+        /// The reverse DFA's state at the end of `range`.
+        var state: ReverseDFA.State
+    }
+
+    private let automaton: GlushkovNFA
+    private var dfa: ReverseDFA
+    /// The range of the line that was read last. `stateIDs` holds the state at each of its offsets,
+    /// including its end.
+    private var window = 0..<0
+    private var stateIDs: [UInt32] = []
+    /// The windows after the current one, as a stack with the next window on top.
+    private var pendingWindows: [Window] = []
+
+    init(_ automaton: GlushkovNFA) {
+        self.automaton = automaton
+        dfa = ReverseDFA(automaton)
+    }
+
+    /// Returns the match ranges in the line `start..<end`, relative to `start`. The result is
+    /// meaningless if the search was stopped.
+    mutating func spans(
+        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
+        _ poller: inout CancellationPoller
+    ) -> [Range<Int>] {
+        guard unsafe readBackwards(bytes, from: start, to: end, &poller) else { return [] }
+        var spans: [Range<Int>] = []
+        var index = start
+        while index <= end,
+            let match = unsafe next(in: bytes, from: index, line: start..<end, &poller)
+        {
+            index = match.isEmpty ? match.upperBound + 1 : match.upperBound
+            // Skip an empty match that directly follows another match.
+            if match.isEmpty, spans.last?.upperBound == match.lowerBound - start { continue }
+            spans.append(match.lowerBound - start..<match.upperBound - start)
+        }
+        return spans
+    }
+
+    /// Runs the reverse DFA over the line one window at a time, from the end, which leaves the
+    /// first window loaded.
+    private mutating func readBackwards(
+        _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
+        _ poller: inout CancellationPoller
+    ) -> Bool {
+        pendingWindows.removeAll(keepingCapacity: true)
+        var next = Window(range: start..<end, state: dfa.lineEnd)
+        while true {
+            if next.range.count > dfa.windowLength {
+                let first = unsafe UTF8Reader.boundary(
+                    in: bytes, near: next.range.upperBound - dfa.windowLength, line: start..<end)
+                next.range = first..<next.range.upperBound
+            }
+            guard unsafe read(next, of: bytes, &poller) else { return false }
+            if next.range.lowerBound == start { return true }
+            pendingWindows.append(next)
+            next = Window(range: start..<next.range.lowerBound, state: dfa.state(stateIDs[0]))
+        }
+    }
+
+    private mutating func read(
+        _ next: Window, of bytes: UnsafeRawBufferPointer, _ poller: inout CancellationPoller
+    ) -> Bool {
+        window = next.range
+        if stateIDs.count <= window.count {
+            stateIDs = Array(repeating: ReverseDFA.none, count: 2 * window.count + 1)
+        }
+        return unsafe dfa.read(
+            bytes, from: window.lowerBound, to: window.upperBound, next.state, into: &stateIDs,
+            &poller)
+    }
+
+    /// Loads the next window if `index` is at the end of the current one. Returns false at the end
+    /// of the line or if the search was stopped.
+    private mutating func loadNextWindow(
+        at index: Int, of bytes: UnsafeRawBufferPointer, _ poller: inout CancellationPoller
+    ) -> Bool {
+        guard index == window.upperBound else { return true }
+        guard let next = pendingWindows.popLast() else { return false }
+        return unsafe read(next, of: bytes, &poller)
+    }
+
+    /// Returns the first match that starts at or after `start`.
+    private mutating func next(
+        in bytes: UnsafeRawBufferPointer, from start: Int, line: Range<Int>,
+        _ poller: inout CancellationPoller
+    ) -> Range<Int>? {
+        var index = start
+        if index > window.upperBound {
+            guard unsafe loadNextWindow(at: window.upperBound, of: bytes, &poller) else {
+                return nil
+            }
+        }
+        // After an empty match the search resumes one byte later, so another empty match may lie
+        // inside a scalar.
+        while index < window.upperBound, stateIDs[index - window.lowerBound] == ReverseDFA.none {
+            if isEmptyMatch(after: .invalid, before: .invalid) { return index..<index }
+            index += 1
+        }
+        let last = unsafe dfa.classes.classify(in: bytes, endingAt: index, start: line.lowerBound)
+        var before = UInt8(1) << UInt8(last.kind.rawValue)
+        while !advanceToMatchStart(from: &index, &before) {
+            guard unsafe loadNextWindow(at: index, of: bytes, &poller) else { return nil }
+        }
+        let kind = CharacterKind(rawValue: before.trailingZeroBitCount) ?? .lineEdge
+        return unsafe match(from: index, after: kind, in: bytes, &poller)
+    }
+
+    private func isEmptyMatch(after before: CharacterKind, before after: CharacterKind) -> Bool {
+        automaton.startTransitions[before.rawValue].contains {
+            $0.target == GlushkovNFA.Transition.accept && $0.kinds.contains(after)
+        }
+    }
+
+    /// Advances `index` to the next match start in the current window, or returns false with
+    /// `index` at the window's end. `before` tracks the kind of the preceding character, as a bit.
+    private func advanceToMatchStart(from index: inout Int, _ before: inout UInt8) -> Bool {
+        var offset = index - window.lowerBound
+        defer { index = window.lowerBound + offset }
+        while true {
+            let state = Int(stateIDs[offset])
+            if dfa.matchStarts[state] & before != 0 { return true }
+            if offset == window.count { return false }
+            if state != 0 { before = dfa.kinds[state] }
+            offset += 1
+        }
+    }
+
+    /// Returns the match that starts at `start`, taking at each step the highest-priority
+    /// transition that can reach a match.
+    private mutating func match(
+        from start: Int, after before: CharacterKind, in bytes: UnsafeRawBufferPointer,
+        _ poller: inout CancellationPoller
+    ) -> Range<Int>? {
+        var index = start
+        var target = chooseTransition(
+            of: automaton.startTransitions[before.rawValue][...], at: index)
+        while target != GlushkovNFA.Transition.accept {
+            guard unsafe loadNextWindow(at: index, of: bytes, &poller) else { return nil }
+            repeat { index += 1 } while stateIDs[index - window.lowerBound] == ReverseDFA.none
+            target = chooseTransition(of: automaton.transitions(after: Int(target)), at: index)
+        }
+        return start..<index
+    }
+
+    private func chooseTransition(of transitions: ArraySlice<GlushkovNFA.Transition>, at index: Int)
+        -> Int32
+    {
+        let state = stateIDs[index - window.lowerBound]
+        let kind = dfa.kinds[Int(state)]
+        for transition in transitions {
+            if transition.target == GlushkovNFA.Transition.accept {
+                if transition.kinds.rawValue & kind != 0 { return transition.target }
+            } else if dfa.contains(transition.target, in: state) {
+                return transition.target
+            }
+        }
+        preconditionFailure("no viable transition at an offset where the reverse DFA found a match")
+    }
+}

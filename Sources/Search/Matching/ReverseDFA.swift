@@ -1,0 +1,147 @@
+/// A lazy DFA that reads a line backwards and computes, for each offset, the NFA positions that can
+/// consume the scalar there and still reach a match. A forward pass can then follow a match without
+/// backtracking.
+///
+/// States are built on demand and the cache is bounded. States built while the cache is full are
+/// valid only for the current window of text.
+struct ReverseDFA: Sendable {
+    /// A set of NFA positions and the kind of the character at the same offset.
+    struct State: Hashable, Sendable {
+        /// The positions that consume the scalar at this offset and can complete a match.
+        var positions: [UInt64]
+        /// The kind of the character that starts at this offset.
+        var kind: CharacterKind
+    }
+
+    /// The state ID of offsets inside a multi-byte scalar. In the transition table it marks a
+    /// transition not yet computed.
+    static let none: UInt32 = 0
+
+    private static let cacheLimit = 4 << 20
+
+    private let masks: PositionMasks
+    private var transitions: BitParallelTransitions
+    private let stride: Int
+    private var table: [UInt32] = []
+    private var cache: [State: UInt32] = [:]
+    /// The position sets of all states, concatenated. `kinds` holds each state's character kind as
+    /// a bit.
+    private var positions: [UInt64] = []
+    private(set) var kinds: [UInt8] = []
+    /// For each state, one bit for each kind of preceding character after which a match can start.
+    private(set) var matchStarts: [UInt8] = []
+    private var successors: [UInt64]
+    /// The number of states built so far, for tests of the complexity bounds.
+    private(set) var work = 0
+
+    init(_ automaton: GlushkovNFA) {
+        masks = PositionMasks(automaton)
+        transitions = BitParallelTransitions(automaton, words: masks.words, isReverse: true)
+        stride = masks.classes.members.count
+        successors = Array(repeating: 0, count: masks.words)
+        reset()
+    }
+
+    /// The number of bytes of a line that are read at a time. It is smaller when position sets are
+    /// large.
+    var windowLength: Int { max(1 << 10, min(64 << 10, (1 << 20) / masks.words)) }
+
+    var classes: ScalarClasses { masks.classes }
+
+    /// The state at the end of a line, where no position can consume a scalar.
+    var lineEnd: State {
+        State(positions: Array(repeating: 0, count: masks.words), kind: .lineEdge)
+    }
+
+    func state(_ id: UInt32) -> State {
+        let first = Int(id) * masks.words
+        let kind = CharacterKind(rawValue: kinds[Int(id)].trailingZeroBitCount) ?? .lineEdge
+        return State(positions: Array(positions[first..<first + masks.words]), kind: kind)
+    }
+
+    @inline(__always)
+    func contains(_ position: Int32, in id: UInt32) -> Bool {
+        let word = positions[Int(id) * masks.words + Int(position) / 64]
+        return word >> UInt64(Int(position) % 64) & 1 == 1
+    }
+
+    private mutating func reset() {
+        table = Array(repeating: Self.none, count: stride)
+        cache.removeAll(keepingCapacity: true)
+        positions = Array(repeating: 0, count: masks.words)
+        kinds = [0]
+        matchStarts = [0]
+    }
+
+    private var isFull: Bool { table.count * 4 + positions.count * 16 > Self.cacheLimit }
+
+    private mutating func id(of state: State) -> UInt32 {
+        if let id = cache[state] { return id }
+        let id = UInt32(kinds.count)
+        // When the cache is full, the state gets no table row and its transitions are recomputed
+        // each time.
+        if !isFull {
+            cache[state] = id
+            table.append(contentsOf: repeatElement(Self.none, count: stride))
+        }
+        work += 1
+        positions += state.positions
+        kinds.append(1 << UInt8(state.kind.rawValue))
+        matchStarts.append(matchStarts(of: state))
+        return id
+    }
+
+    private func matchStarts(of state: State) -> UInt8 {
+        var bits: UInt8 = 0
+        for before in CharacterKind.allCases
+        where masks.emptyMatches[before.rawValue].contains(state.kind)
+            || state.positions.intersects(masks.startMasks[before.rawValue])
+        {
+            bits |= 1 << UInt8(before.rawValue)
+        }
+        return bits
+    }
+
+    /// Stores the state ID of each offset from `start` through `end` in `stateIDs`. Both offsets
+    /// must be scalar boundaries, and `last` is the state at `end`. Returns false if the search was
+    /// stopped.
+    ///
+    /// The call invalidates the state IDs of earlier calls.
+    mutating func read(
+        _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int, _ last: State,
+        into stateIDs: inout [UInt32], _ poller: inout CancellationPoller
+    ) -> Bool {
+        if isFull { reset() }
+        var current = id(of: last)
+        var index = end
+        stateIDs[end - start] = current
+        while index > start {
+            let decoded = unsafe masks.classes.classify(in: bytes, endingAt: index, start: start)
+            let cell = Int(current) * stride + decoded.scalarClass
+            var next = cell < table.count ? table[cell] : Self.none
+            if next == Self.none {
+                let (target, work) = computeTransition(of: current, decoded)
+                guard poller.shouldContinue(after: work) else { return false }
+                next = target
+                if cell < table.count { table[cell] = next }
+            }
+            index -= decoded.length
+            stateIDs[index - start] = next
+            for inner in 1..<max(1, decoded.length) { stateIDs[index - start + inner] = Self.none }
+            current = next
+        }
+        return poller.shouldContinue(after: end - start)
+    }
+
+    private mutating func computeTransition(
+        of id: UInt32, _ decoded: ScalarClasses.ClassifiedScalar
+    ) -> (UInt32, work: Int) {
+        let first = Int(id) * masks.words
+        for word in 0..<masks.words { successors[word] = positions[first + word] }
+        var found = masks.accepting[kinds[Int(id)].trailingZeroBitCount]
+        let work = transitions.add(from: successors, to: &found)
+        let row = decoded.scalarClass * masks.words
+        for word in 0..<masks.words { found[word] &= masks.classMasks[row + word] }
+        return (self.id(of: State(positions: found, kind: decoded.kind)), 16 + work)
+    }
+}

@@ -1,0 +1,152 @@
+/// Partitions Unicode scalars into equivalence classes. Scalars in one class belong to the same
+/// sets of an automaton and have the same `CharacterKind`.
+struct ScalarClasses: Sendable {
+    /// The class that belongs to no set, used for invalid UTF-8 and the end of the line.
+    static let none = 0
+
+    /// The first scalar of each interval, ascending from 0. `classes` holds each interval's class.
+    private var bounds: [UInt32] = []
+    private var classes: [UInt16] = []
+    private var ascii: [UInt16] = []
+    /// For each class, the indexes of the automaton's sets that contain it.
+    private(set) var members: [[Int]] = [[]]
+    private var kinds: [CharacterKind] = [.nonWord]
+
+    init(_ automaton: GlushkovNFA) {
+        let word = automaton.hasWordAssertions ? UnicodeSets.word : .none
+        var changes: Set<UInt32> = [0]
+        for set in automaton.sets + [word] {
+            for range in set.ranges { changes.formUnion([range.lowerBound, range.upperBound + 1]) }
+        }
+        bounds = changes.sorted()
+        var setsOfBound: [[Int]] = Array(repeating: [], count: bounds.count)
+        for (index, set) in automaton.sets.enumerated() {
+            for bound in Self.indexes(of: set, in: bounds) { setsOfBound[bound].append(index) }
+        }
+        let words = Set(Self.indexes(of: word, in: bounds))
+        var known: [[Int]: UInt16] = [:]
+        for (bound, sets) in setsOfBound.enumerated() {
+            let kind = words.contains(bound) ? CharacterKind.word : .nonWord
+            let key = sets + [-1 - kind.rawValue]
+            if known[key] == nil {
+                known[key] = UInt16(members.count)
+                members.append(sets)
+                kinds.append(kind)
+            }
+            classes.append(known[key] ?? 0)
+        }
+        ascii = (0..<128).map { classes[boundIndex(of: $0)] }
+    }
+
+    private static func indexes(of set: ScalarSet, in bounds: [UInt32]) -> [Int] {
+        var indexes: [Int] = []
+        var at = 0
+        for range in set.ranges {
+            var high = bounds.count
+            while at < high {
+                let middle = (at + high) / 2
+                if bounds[middle] < range.lowerBound { at = middle + 1 } else { high = middle }
+            }
+            while at < bounds.count, bounds[at] <= range.upperBound {
+                indexes.append(at)
+                at += 1
+            }
+        }
+        return indexes
+    }
+
+    private func boundIndex(of scalar: UInt32) -> Int {
+        var low = 0
+        var high = bounds.count
+        while high - low > 1 {
+            let middle = (low + high) / 2
+            if bounds[middle] <= scalar { low = middle } else { high = middle }
+        }
+        return low
+    }
+
+    /// The class, kind and length of one decoded scalar, or of one byte of invalid UTF-8.
+    struct ClassifiedScalar {
+        var scalarClass: Int
+        var kind: CharacterKind
+        /// The length in bytes, or 0 at the start or end of the line.
+        var length: Int
+    }
+
+    /// Decodes and classifies the scalar that starts at `index`, in a line that ends at `end`.
+    @inline(__always)
+    func classify(in bytes: UnsafeRawBufferPointer, at index: Int, end: Int) -> ClassifiedScalar {
+        guard index < end else {
+            return ClassifiedScalar(scalarClass: Self.none, kind: .lineEdge, length: 0)
+        }
+        let byte = unsafe bytes[index]
+        if byte < 0x80 {
+            let scalarClass = Int(ascii[Int(byte)])
+            return ClassifiedScalar(scalarClass: scalarClass, kind: kinds[scalarClass], length: 1)
+        }
+        guard let (scalar, length) = unsafe UTF8Reader.scalar(in: bytes, at: index, end: end)
+        else { return ClassifiedScalar(scalarClass: Self.none, kind: .invalid, length: 1) }
+        let scalarClass = Int(classes[boundIndex(of: scalar)])
+        return ClassifiedScalar(scalarClass: scalarClass, kind: kinds[scalarClass], length: length)
+    }
+
+    /// Decodes and classifies the scalar that ends at `index`, in a line that starts at `start`.
+    @inline(__always)
+    func classify(in bytes: UnsafeRawBufferPointer, endingAt index: Int, start: Int)
+        -> ClassifiedScalar
+    {
+        guard index > start else {
+            return ClassifiedScalar(scalarClass: Self.none, kind: .lineEdge, length: 0)
+        }
+        var first = index - 1
+        let byte = unsafe bytes[first]
+        if byte < 0x80 {
+            let scalarClass = Int(ascii[Int(byte)])
+            return ClassifiedScalar(scalarClass: scalarClass, kind: kinds[scalarClass], length: 1)
+        }
+        while first > start, index - first < 4, unsafe bytes[first] & 0xc0 == 0x80 { first -= 1 }
+        let last = unsafe classify(in: bytes, at: first, end: index)
+        return last.length == index - first
+            ? last : ClassifiedScalar(scalarClass: Self.none, kind: .invalid, length: 1)
+    }
+}
+
+/// A strict UTF-8 decoder that rejects overlong encodings, surrogates and values above U+10FFFF.
+enum UTF8Reader {
+    /// Returns `index` if it is a scalar boundary, and otherwise the start of the scalar that
+    /// contains it.
+    static func boundary(
+        in bytes: UnsafeRawBufferPointer, near index: Int, line: Range<Int>
+    ) -> Int {
+        for first in stride(from: index, through: max(line.lowerBound, index - 3), by: -1)
+        where unsafe bytes[first] & 0xc0 != 0x80 {
+            let length = unsafe scalar(in: bytes, at: first, end: line.upperBound)?.length ?? 1
+            return first + length > index ? first : index
+        }
+        return index
+    }
+
+    static func scalar(
+        in bytes: UnsafeRawBufferPointer, at index: Int, end: Int
+    ) -> (scalar: UInt32, length: Int)? {
+        let lead = unsafe bytes[index]
+        let (length, minScalar): (Int, UInt32) =
+            switch lead {
+            case 0..<0x80: (1, 0)
+            case 0xc2...0xdf: (2, 0x80)
+            case 0xe0...0xef: (3, 0x800)
+            case 0xf0...0xf4: (4, 0x1_0000)
+            default: (0, 0)
+            }
+        guard length > 0, index + length <= end else { return nil }
+        guard length > 1 else { return (UInt32(lead), 1) }
+        var scalar = UInt32(lead) & (0x7f >> UInt32(length))
+        for offset in 1..<length {
+            let byte = unsafe bytes[index + offset]
+            guard byte & 0xc0 == 0x80 else { return nil }
+            scalar = scalar << 6 | UInt32(byte & 0x3f)
+        }
+        let isValid = scalar >= minScalar && scalar <= 0x10ffff && scalar & 0xffff_f800 != 0xd800
+        return isValid ? (scalar, length) : nil
+    }
+}

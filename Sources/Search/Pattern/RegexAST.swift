@@ -1,0 +1,127 @@
+/// The syntax tree of a regular expression. Groups have no node; they only determine the tree's
+/// structure.
+indirect enum RegexAST: Hashable, Sendable {
+    /// Matches the empty string at any offset.
+    case empty
+    /// Matches one scalar from a set, which never contains a line feed. An empty set never matches.
+    case scalars(ScalarSet)
+    case look(LookSet)
+    case concatenation([RegexAST])
+    case alternation([RegexAST])
+    case repetition(RegexAST, minCount: Int, maxCount: Int?, isLazy: Bool)
+
+    /// Whether the pattern can match the empty string.
+    var isNullable: Bool {
+        switch self {
+        case .empty, .look: true
+        case .scalars: false
+        case .concatenation(let items): items.allSatisfy(\.isNullable)
+        case .alternation(let items): items.contains(where: \.isNullable)
+        case .repetition(let item, let minCount, _, _): minCount == 0 || item.isNullable
+        }
+    }
+
+    /// An upper bound on the length of a match in bytes, or nil if it is unbounded or too large to
+    /// be useful.
+    var maxMatchLength: Int? {
+        switch self {
+        case .empty, .look: 0
+        case .scalars(let set):
+            set.ranges.last.map { $0.upperBound < 0x80 ? 1 : $0.upperBound < 0x800 ? 2 : 4 } ?? 0
+        case .concatenation(let items): Self.combinedMaxLength(items) { $0 + $1 }
+        case .alternation(let branches): Self.combinedMaxLength(branches) { max($0, $1) }
+        case .repetition(let item, _, let maxCount, _):
+            if let maxCount, let length = item.maxMatchLength, maxCount * length <= 1 << 16 {
+                maxCount * length
+            } else {
+                nil
+            }
+        }
+    }
+
+    private static func combinedMaxLength(_ parts: [RegexAST], _ join: (Int, Int) -> Int) -> Int? {
+        var length = 0
+        for part in parts {
+            guard let next = part.maxMatchLength, length <= 1 << 16 else { return nil }
+            length = join(length, next)
+        }
+        return length
+    }
+
+    /// Whether the pattern has an assertion that depends on whether adjacent characters are word
+    /// characters.
+    var hasWordAssertions: Bool {
+        switch self {
+        case .empty, .scalars: false
+        case .look(let looks): !looks.isDisjoint(with: .wordAssertions)
+        case .concatenation(let items), .alternation(let items):
+            items.contains(where: \.hasWordAssertions)
+        case .repetition(let item, _, _, _): item.hasWordAssertions
+        }
+    }
+}
+
+/// A set of zero-width look-around assertions, such as `^`, `$` and `\b`, that must all hold at one
+/// offset.
+struct LookSet: OptionSet, Hashable, Sendable {
+    let rawValue: UInt8
+
+    static let lineStart = LookSet(rawValue: 1)
+    static let lineEnd = LookSet(rawValue: 2)
+    static let wordBoundary = LookSet(rawValue: 4)
+    static let notWordBoundary = LookSet(rawValue: 8)
+    /// The preceding character is not a word character: the left half of `-w`.
+    static let wordStart = LookSet(rawValue: 16)
+    /// The following character is not a word character: the right half of `-w`.
+    static let wordEnd = LookSet(rawValue: 32)
+
+    static let wordAssertions: LookSet = [.wordBoundary, .notWordBoundary, .wordStart, .wordEnd]
+
+    func hold(before: CharacterKind, after: CharacterKind) -> Bool {
+        if contains(.lineStart), before != .lineEdge { return false }
+        if contains(.lineEnd), after != .lineEdge { return false }
+        let isBoundary = (before == .word) != (after == .word)
+        if contains(.wordBoundary), !isBoundary { return false }
+        if contains(.notWordBoundary), isBoundary { return false }
+        if contains(.wordStart), before == .word || before == .invalid { return false }
+        if contains(.wordEnd), after == .word || after == .invalid { return false }
+        return true
+    }
+}
+
+/// The kind of character before or after an offset in a line, which determines whether assertions
+/// hold there.
+enum CharacterKind: Int, CaseIterable, Sendable {
+    /// No character: the start or end of the line.
+    case lineEdge = 0
+    case word = 1
+    /// A valid scalar that is not a word character.
+    case nonWord = 2
+    /// Invalid UTF-8, which counts neither as a word character nor as a definite non-word
+    /// character.
+    case invalid = 3
+}
+
+/// A bit set of `CharacterKind` values.
+struct CharacterKindSet: OptionSet, Hashable, Sendable {
+    let rawValue: UInt8
+
+    static let none: CharacterKindSet = []
+    static let all = CharacterKindSet(rawValue: 15)
+
+    init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    init(_ kind: CharacterKind) { rawValue = 1 << UInt8(kind.rawValue) }
+
+    /// Creates the set of kinds that can follow a character of kind `before` such that `looks` hold
+    /// between them.
+    init(after before: CharacterKind, where looks: LookSet) {
+        var kinds: CharacterKindSet = []
+        for kind in CharacterKind.allCases where looks.hold(before: before, after: kind) {
+            kinds.insert(CharacterKindSet(kind))
+        }
+        self = kinds
+    }
+
+    func contains(_ kind: CharacterKind) -> Bool { rawValue >> UInt8(kind.rawValue) & 1 == 1 }
+}

@@ -1,0 +1,198 @@
+package import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// Writes a backup: a new directory of record files in the same format as the write-ahead log. The
+/// manifest is written last, so a directory without one is an incomplete backup.
+package struct BackupWriter {
+    private let directory: String
+    private var buffer: [UInt8] = []
+    private var fileCount: UInt64 = 0
+    private var keyCount = 0
+    private var valueBytes = 0
+
+    /// Maximum bytes of records per file. A single larger record gets a file of its own.
+    private static let maxFileSize = 32 << 20
+
+    /// Creates `directory`, or uses an existing one if it is empty.
+    package init(_ directory: String) throws(DataDirectoryError) {
+        self.directory = directory
+        if mkdir(directory, 0o755) != 0 {
+            guard errno == EEXIST else { throw DataDirectoryError.system("create", directory) }
+            guard try DurableFile.names(in: directory).isEmpty else {
+                throw DataDirectoryError(
+                    description: "\(directory) is not empty; choose a new directory, or remove the"
+                        + " files of the unfinished backup")
+            }
+        }
+        guard mkdir(directory + "/records", 0o755) == 0 else {
+            throw DataDirectoryError.system("create", directory + "/records")
+        }
+    }
+
+    /// Deletes the files and directories of an unfinished backup.
+    package func discard() {
+        for number in 0..<fileCount {
+            unlink("\(directory)/records/\(SegmentFileFormat.name(number + 1))")
+        }
+        rmdir(directory + "/records")
+        rmdir(directory)
+    }
+
+    package mutating func add(_ record: Record) throws(DataDirectoryError) {
+        let size = RecordLayout.size(
+            keyLength: record.key.bytes.count, valueLength: record.value.count,
+            expires: record.expiry != nil)
+        if !buffer.isEmpty, buffer.count + size > Self.maxFileSize { try finishFile() }
+        let start = buffer.count
+        buffer.append(contentsOf: repeatElement(0, count: size))
+        record.key.bytes.withUnsafeBytes { key in
+            record.value.withUnsafeBytes { value in
+                let source = RecordWriter.Source(
+                    key: key, version: record.version, kind: .value, expiry: record.expiry,
+                    contentType: record.contentType, partition: Partition(of: record.key),
+                    value: value)
+                buffer.withUnsafeMutableBytes {
+                    RecordWriter.write(source, at: $0.baseAddress.unsafelyUnwrapped + start)
+                }
+            }
+        }
+        keyCount += 1
+        valueBytes += record.value.count
+    }
+
+    private mutating func finishFile() throws(DataDirectoryError) {
+        guard !buffer.isEmpty else { return }
+        fileCount += 1
+        let footprint = MemorySegment.footprint(of: buffer.count + MemorySegment.padding)
+        var file = RecordFile.header(
+            fileCount, NodeID(high: 0, low: 0), footprint - MemorySegment.padding)
+        file += buffer
+        file += repeatElement(0, count: footprint - buffer.count)
+        try DurableFile.replace(
+            directory + "/records", SegmentFileFormat.name(fileCount), with: file, mode: 0o644,
+            isSynced: true)
+        buffer.removeAll(keepingCapacity: true)
+    }
+
+    /// Writes the last record file and the manifest. The backup is durable when this returns.
+    ///
+    /// - Parameters:
+    ///   - began: The time at which the first key was read.
+    ///   - missing: The number of partitions that had no reachable owner.
+    package mutating func finish(
+        began: WallTime, missing: Int
+    ) throws(DataDirectoryError) -> BackupManifest {
+        try finishFile()
+        let manifest = BackupManifest(
+            began: began, keys: keyCount, bytes: valueBytes, files: Int(fileCount), missing: missing
+        )
+        try DurableFile.replace(
+            directory, BackupManifest.fileName, with: manifest.encoded, mode: 0o644, isSynced: true)
+        return manifest
+    }
+}
+
+/// Summary of a completed backup. It is stored as text: one name and value per line, followed by a
+/// CRC32C of those lines.
+package struct BackupManifest: Hashable, Sendable {
+    package let began: WallTime
+    package let keys: Int
+    /// Total size of the values, in bytes.
+    package let bytes: Int
+    package let files: Int
+    /// Number of partitions that the backup lacks.
+    package let missing: Int
+
+    package static let fileName = "manifest"
+    private static let formatLine = "grepvine-backup 1"
+
+    package init(began: WallTime, keys: Int, bytes: Int, files: Int, missing: Int) {
+        self.began = began
+        self.keys = keys
+        self.bytes = bytes
+        self.files = files
+        self.missing = missing
+    }
+
+    package var encoded: [UInt8] {
+        let lines = Array(
+            """
+            \(Self.formatLine)
+            began_ms \(began.milliseconds)
+            keys \(keys)
+            bytes \(bytes)
+            files \(files)
+            missing \(missing)
+
+            """.utf8)
+        return lines + Array("crc32c \(WriteAheadLog.checksum(lines))\n".utf8)
+    }
+
+    /// Parses a manifest. Returns nil unless `text` is exactly the output of `encoded`.
+    package init?(decoding text: [UInt8]) {
+        var numbers: [String: Int] = [:]
+        for line in text.split(separator: UInt8(ascii: "\n")).dropFirst() {
+            let words = line.split(separator: UInt8(ascii: " "))
+            guard words.count == 2, let number = Int(String(decoding: words[1], as: UTF8.self))
+            else { return nil }
+            numbers[String(decoding: words[0], as: UTF8.self)] = number
+        }
+        guard let began = numbers["began_ms"], let keys = numbers["keys"],
+            let bytes = numbers["bytes"], let files = numbers["files"],
+            let missing = numbers["missing"]
+        else { return nil }
+        self.init(
+            began: WallTime(milliseconds: Int64(began)), keys: keys, bytes: bytes, files: files,
+            missing: missing)
+        guard encoded == text else { return nil }
+    }
+
+    package init(of directory: String) throws(DataDirectoryError) {
+        guard let manifest = try Self.find(in: directory) else {
+            throw DataDirectoryError(
+                description: "\(directory) is not a completed backup: it has no manifest")
+        }
+        self = manifest
+    }
+
+    /// Reads the manifest in `directory`. Returns nil if there is none.
+    private static func find(in directory: String) throws(DataDirectoryError) -> BackupManifest? {
+        let path = "\(directory)/\(Self.fileName)"
+        guard access(path, F_OK) == 0, let text = try DurableFile.read(path, atMost: 4096)
+        else { return nil }
+        guard let manifest = BackupManifest(decoding: text) else {
+            throw DataDirectoryError(
+                description: "\(path) is corrupt or was written by a newer version")
+        }
+        return manifest
+    }
+
+    /// Lists the backup at `path`, or else the backups in its immediate subdirectories, oldest
+    /// first. Also returns one error for each unreadable manifest.
+    package static func all(
+        at path: String
+    ) throws(DataDirectoryError) -> (
+        found: [(path: String, manifest: BackupManifest)], corrupt: [DataDirectoryError]
+    ) {
+        if let manifest = try find(in: path) { return ([(path, manifest)], []) }
+        var found: [(path: String, manifest: BackupManifest)] = []
+        var corrupt: [DataDirectoryError] = []
+        for name in try DurableFile.names(in: path).sorted() {
+            do throws(DataDirectoryError) {
+                guard let manifest = try find(in: "\(path)/\(name)") else { continue }
+                found.append(("\(path)/\(name)", manifest))
+            } catch {
+                corrupt.append(error)
+            }
+        }
+        found.sort { ($0.manifest.began, $0.path) < ($1.manifest.began, $1.path) }
+        return (found, corrupt)
+    }
+}

@@ -1,0 +1,139 @@
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// Reads and atomically replaces small files. A replacement writes a temporary file, renames it and
+/// syncs the directory.
+enum DurableFile {
+    /// Reads an entire file. Returns nil if it does not exist, and throws if it exceeds `limit`
+    /// bytes.
+    static func read(_ path: String, atMost limit: Int) throws(DataDirectoryError) -> [UInt8]? {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else {
+            if errno == ENOENT { return nil }
+            throw DataDirectoryError.system("open", path)
+        }
+        defer { close(descriptor) }
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 65_536)
+        while true {
+            let count = Glibc.read(descriptor, &chunk, chunk.count)
+            guard count >= 0 else { throw DataDirectoryError.system("read", path) }
+            guard count > 0 else { return bytes }
+            bytes += chunk[..<count]
+            guard bytes.count <= limit else { throw DataDirectoryError.corrupt(path) }
+        }
+    }
+
+    /// Returns the names of a directory's entries, unsorted.
+    static func names(in directory: String) throws(DataDirectoryError) -> [String] {
+        guard let entries = opendir(directory) else {
+            throw DataDirectoryError.system("open", directory)
+        }
+        defer { closedir(entries) }
+        var names: [String] = []
+        while let entry = readdir(entries) {
+            let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
+                String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
+            }
+            if name != ".", name != ".." { names.append(name) }
+        }
+        return names
+    }
+
+    /// Like `replace`, but also works on a full disk: if the write fails, a preallocated `reserve`
+    /// file is deleted to free space and the write is retried.
+    static func replaceUsingReserve(
+        _ directory: String, _ name: String, with bytes: [UInt8], isSynced: Bool
+    ) throws(DataDirectoryError) -> UInt64 {
+        let reserve = "\(directory)/reserve"
+        let syncs: UInt64
+        do throws(DataDirectoryError) {
+            syncs = try replace(directory, name, with: bytes, mode: 0o644, isSynced: isSynced)
+        } catch {
+            guard unlink(reserve) == 0 else { throw error }
+            syncs = try replace(directory, name, with: bytes, mode: 0o644, isSynced: isSynced)
+        }
+        var status = stat()
+        let size = bytes.count + 64 << 10
+        if stat(reserve, &status) != 0 || status.st_size < size {
+            let descriptor = open(reserve, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
+            if descriptor >= 0 {
+                // If the disk is full, a later call allocates the reserve.
+                _ = posix_fallocate(descriptor, 0, off_t(2 * size))
+                close(descriptor)
+            }
+        }
+        return syncs
+    }
+
+    /// Atomically replaces a file and returns the number of fsync calls made.
+    @discardableResult
+    static func replace(
+        _ directory: String, _ name: String, with bytes: [UInt8], mode: mode_t, isSynced: Bool
+    ) throws(DataDirectoryError) -> UInt64 {
+        let path = "\(directory)/\(name)"
+        let temporary = path + ".tmp"
+        // A temporary file left by an earlier attempt may have different permissions.
+        unlink(temporary)
+        let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
+        guard descriptor >= 0 else { throw DataDirectoryError.system("create", temporary) }
+        let isWritten = write(bytes, to: descriptor)
+        var syncs: UInt64 = 0
+        var isDurable = isWritten
+        if isWritten, isSynced {
+            isDurable = fsync(descriptor) == 0
+            syncs += 1
+        }
+        let code = errno
+        close(descriptor)
+        errno = code
+        guard isWritten, isDurable else {
+            let error = DataDirectoryError.system(isWritten ? "sync" : "write", temporary)
+            unlink(temporary)
+            throw error
+        }
+        guard rename(temporary, path) == 0 else {
+            throw DataDirectoryError.system("rename", temporary)
+        }
+        if isSynced {
+            try sync(directory)
+            syncs += 1
+        }
+        return syncs
+    }
+
+    private static func write(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
+        var written = 0
+        while written < bytes.count {
+            let count = bytes[written...].withUnsafeBytes {
+                Glibc.write(descriptor, $0.baseAddress, $0.count)
+            }
+            guard count > 0 else { return false }
+            written += count
+        }
+        return true
+    }
+
+    private static func sync(_ directory: String) throws(DataDirectoryError) {
+        let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw DataDirectoryError.system("open", directory) }
+        defer { close(descriptor) }
+        guard fsync(descriptor) == 0 else { throw DataDirectoryError.system("sync", directory) }
+    }
+}
+
+extension DataDirectoryError {
+    static func system(_ action: String, _ path: String) -> DataDirectoryError {
+        DataDirectoryError(
+            description: "cannot \(action) \(path): \(String(cString: strerror(errno)))")
+    }
+
+    static func corrupt(_ path: String) -> DataDirectoryError {
+        DataDirectoryError(
+            description: "\(path) is corrupt; restore it, or remove the data directory to start as"
+                + " a new node")
+    }
+}

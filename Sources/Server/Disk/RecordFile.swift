@@ -1,0 +1,120 @@
+package import GrepvineDistCore
+import GrepvineEngine
+package import GrepvineStorage
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// One write-ahead log file, loaded and validated. The file holds a header followed by the bytes of
+/// one memory segment.
+package struct RecordFile: Sendable {
+    package let owner: NodeID
+    package let records: PersistedSegment
+    /// Whether the header failed its checksum.
+    let isHeaderCorrupt: Bool
+    /// Number of bytes lost from the end of a truncated file.
+    package let missingBytes: Int
+
+    private static let magic = Array("GRVRECS2".utf8)
+
+    /// Encodes a file header: magic bytes, serial number, node ID, capacity in bytes and a checksum
+    /// of those, padded with zeroes.
+    static func header(_ serial: UInt64, _ owner: NodeID, _ capacity: Int) -> [UInt8] {
+        var header = ByteWriter(capacity: SegmentFileFormat.headerSize)
+        header.write(raw: magic)
+        header.write(serial)
+        header.write(owner.high)
+        header.write(owner.low)
+        header.write(UInt64(capacity))
+        header.write(WriteAheadLog.checksum(header.bytes))
+        header.write(zeroes: SegmentFileFormat.headerSize - header.bytes.count)
+        return header.bytes
+    }
+
+    static func corruptHeader(_ path: String) -> DataDirectoryError {
+        DataDirectoryError(
+            description: "\(path) has a corrupt header; remove the file, and the node will recover"
+                + " its records from other replicas")
+    }
+
+    /// Loads a file. Returns nil if the file was created but its header was never written.
+    ///
+    /// - Parameters:
+    ///   - isCold: Whether to map the file and page it in on demand instead of copying it into
+    ///     memory.
+    ///   - isBackup: Whether to tolerate a corrupt header, because a backup's records have no other
+    ///     copy.
+    package init?(
+        _ path: String, isCold: Bool = false, isBackup: Bool = false
+    ) throws(DataDirectoryError) {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw DataDirectoryError.system("open", path) }
+        defer { close(descriptor) }
+        var header = [UInt8](repeating: 0, count: SegmentFileFormat.headerSize)
+        let count = header.withUnsafeMutableBytes { pread(descriptor, $0.baseAddress, $0.count, 0) }
+        guard count >= 0 else { throw DataDirectoryError.system("read", path) }
+        guard count == header.count, header.contains(where: { $0 != 0 }) else { return nil }
+        let isValid =
+            header[40..<44].reversed().reduce(0) { $0 << 8 | UInt32($1) }
+            == WriteAheadLog.checksum(Array(header.prefix(40)))
+        var status = stat()
+        let length = fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
+        isHeaderCorrupt = !isValid
+        if !isValid {
+            guard isBackup, length > SegmentFileFormat.headerSize + MemorySegment.padding else {
+                throw Self.corruptHeader(path)
+            }
+            header = Self.header(
+                0, NodeID(high: 0, low: 0),
+                length - SegmentFileFormat.headerSize - MemorySegment.padding)
+        }
+        guard header.starts(with: Self.magic) else {
+            throw DataDirectoryError(
+                description: "\(path) has a format from another version of grepvine; start with"
+                    + " that version or with a new data directory")
+        }
+        var reader = ByteReader(header.dropFirst(Self.magic.count))
+        guard let serial = reader.readUInt64(), let high = reader.readUInt64(),
+            let low = reader.readUInt64(), let capacity = reader.readUInt64(),
+            capacity <= 1 << 32
+        else { throw Self.corruptHeader(path) }
+        owner = NodeID(high: high, low: low)
+        let bytes = Int(capacity) + MemorySegment.padding
+        missingBytes = max(
+            0, SegmentFileFormat.headerSize + MemorySegment.footprint(of: bytes) - length)
+        // A truncated file is not mapped, because access beyond its end would raise SIGBUS.
+        if isCold, missingBytes == 0 {
+            guard
+                let segment = MemorySegment(
+                    bytes: bytes, of: descriptor, at: SegmentFileFormat.headerSize)
+            else { throw DataDirectoryError.system("map", path) }
+            // Read the file once, so that an I/O error is thrown now instead of raising SIGBUS
+            // later.
+            var chunk = [UInt8](repeating: 0, count: 1 << 20)
+            for offset in stride(from: 0, to: length, by: chunk.count) {
+                guard pread(descriptor, &chunk, chunk.count, off_t(offset)) >= 0 else {
+                    throw DataDirectoryError.system("read", path)
+                }
+            }
+            records = PersistedSegment(serial: serial, segment: segment, isCold: true)
+            return
+        }
+        guard let segment = MemorySegment(bytes: bytes) else {
+            throw DataDirectoryError(description: "cannot load \(path): out of memory")
+        }
+        var offset = 0
+        while offset < segment.buffer.count {
+            let count = pread(
+                descriptor, segment.buffer.baseAddress! + offset, segment.buffer.count - offset,
+                off_t(SegmentFileFormat.headerSize + offset))
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else { throw DataDirectoryError.system("read", path) }
+            guard count > 0 else { break }
+            offset += count
+        }
+        records = PersistedSegment(serial: serial, segment: segment)
+    }
+}

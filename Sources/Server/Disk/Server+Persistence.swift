@@ -1,0 +1,168 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+import GrepvineTransport
+
+/// Writes the write-ahead log (WAL) and schedules fsyncs and checkpoints.
+extension Server {
+    /// Interval between fsyncs with the `batch` policy.
+    private static let syncInterval = Duration.milliseconds(10)
+    /// An fsync that takes longer than this is logged as slow. With the `batch` policy it widens
+    /// the window of writes that a power failure can lose.
+    private static let slowSyncThreshold = Duration.seconds(1)
+    /// Interval between routine checkpoints, so that one checkpoint lets many freed segments be
+    /// deleted.
+    private static let checkpointInterval = Duration.seconds(2)
+
+    /// Writes appended records to the WAL. Must be called before any output is sent. On failure it
+    /// returns false and stops the node, so that the unwritten records are never acknowledged.
+    func writeWAL() -> Bool {
+        guard let wal = writeAheadLog else { return true }
+        guard !hasDiskFailed else { return false }
+        if let allocationFailure = wal.allocationFailure, allocationFailure.retryAt > now.instant,
+            nextDiskFullLog <= now.instant
+        {
+            nextDiskFullLog = now.instant + .seconds(60)
+            logEvent(
+                LogEvent(
+                    .error, "disk-full",
+                    [
+                        "reason": .text(allocationFailure.reason),
+                        "hint": .text(
+                            "writes are rejected until disk space is freed; reads are"
+                                + " still served"),
+                    ]))
+        }
+        guard node.hasUnpersisted else { return true }
+        do throws(DataDirectoryError) {
+            try wal.write(&node)
+            return true
+        } catch {
+            handleDiskFailure(error)
+            return false
+        }
+    }
+
+    /// Syncs the WAL on the node's thread. Returns false and stops the node on failure.
+    func syncNow(_ wal: WriteAheadLog) -> Bool {
+        do throws(DataDirectoryError) {
+            try wal.sync()
+            return true
+        } catch {
+            handleDiskFailure(error)
+            return false
+        }
+    }
+
+    /// Writes the startup checkpoint before any request is served. It clears the clean-shutdown
+    /// flag, so that a crash of this boot is detected.
+    func openWAL() throws(DataDirectoryError) {
+        guard let wal = writeAheadLog else { return }
+        nextCheckpoint = now.instant + Self.checkpointInterval
+        try wal.write(&node)
+        try wal.sync()
+        let (checkpoint, freed) = makeCheckpoint(wal, isClosed: false)
+        _ = try DurableFile.replaceUsingReserve(
+            wal.directory, WriteAheadLog.checkpointFileName,
+            with: checkpoint.encoded(checksum: WriteAheadLog.checksum), isSynced: true)
+        for serial in freed { wal.delete(serial) }
+    }
+
+    func updateDiskMetrics() { node.context.metrics.disk = writeAheadLog?.metrics }
+
+    private func handleDiskFailure(_ error: DataDirectoryError) {
+        logEvent(
+            LogEvent(
+                .error, "disk-failed",
+                [
+                    "reason": .text(error.description),
+                    "hint": .text(
+                        "the node is stopping, so that it does not acknowledge writes"
+                            + " that it could lose"),
+                ]))
+        hasDiskFailed = true
+        failure = error.description
+        stopDeadline = now.instant
+    }
+
+    /// The time of the next fsync or checkpoint. There is none while the disk thread is busy,
+    /// because its report wakes the loop.
+    var nextDiskWork: Instant {
+        guard let wal = writeAheadLog, !isDiskBusy else { return .distantFuture }
+        if node.needsCheckpoint { return now.instant }
+        let sync = wal.policy == .batch && wal.hasUnsynced ? nextSync : .distantFuture
+        return min(sync, node.wantsCheckpoint ? nextCheckpoint : .distantFuture)
+    }
+
+    func runDiskMaintenance() {
+        guard let wal = writeAheadLog else { return }
+        for report in takeDiskReports() {
+            isDiskBusy = false
+            switch report {
+            case .synced(let time):
+                wal.recordSync(time)
+                releaseSyncedReplies()
+                if time > Self.slowSyncThreshold {
+                    node.context.warn("disk-slow", ["sync": .duration(time)])
+                }
+            case .checkpointWritten(let noted): node.checkpointWasWritten(noted)
+            case .failed(let error): handleDiskFailure(error)
+            }
+        }
+        guard !isDiskBusy, failure == nil else { return }
+        wal.closeSealedFiles()
+        if node.needsCheckpoint || wal.hasTooManySealedFiles
+            || (node.wantsCheckpoint && nextCheckpoint <= now.instant)
+        {
+            writeCheckpoint(wal)
+        } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now.instant {
+            nextSync = now.instant + Self.syncInterval
+            post(.sync(wal.takeUnsyncedFiles()))
+        }
+    }
+
+    private func takeDiskReports() -> [DiskThread.Report] {
+        var reports: [DiskThread.Report] = []
+        diskReports?.drain(into: &reports)
+        return reports
+    }
+
+    private func writeCheckpoint(_ wal: WriteAheadLog) {
+        nextCheckpoint = now.instant + Self.checkpointInterval
+        // A checkpoint may refer only to records that are already in the WAL. With the `always`
+        // policy, sync first so that held replies do not also wait for the checkpoint.
+        guard writeWAL(), wal.policy != .always || syncNow(wal) else { return }
+        let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: false)
+        let unsynced = wal.takeUnsyncedFiles()
+        let removed = obsolete.map { ($0, wal.release($0)) }
+        post(.checkpoint(checkpoint, after: unsynced, removing: removed))
+    }
+
+    func post(_ job: DiskThread.Job) { isDiskBusy = diskThread?.post(job) ?? false }
+
+    private func makeCheckpoint(
+        _ wal: WriteAheadLog, isClosed: Bool
+    ) -> (checkpoint: Checkpoint, freed: [UInt64]) {
+        var (checkpoint, freed) = node.makeCheckpoint()
+        checkpoint.machineBootID = WriteAheadLog.machineBootID
+        checkpoint.wasSynced = wal.policy == .always
+        checkpoint.wasCleanShutdown = isClosed
+        return (checkpoint, freed)
+    }
+
+    /// Syncs the WAL and writes the shutdown checkpoint, regardless of the fsync policy.
+    func closeWAL() {
+        guard let wal = writeAheadLog else { return }
+        do throws(DataDirectoryError) {
+            try wal.write(&node)
+            let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: failure == nil)
+            let removed = obsolete.map { ($0, wal.release($0)) }
+            _ = diskThread?.post(
+                .checkpoint(checkpoint, after: wal.takeUnsyncedFiles(), removing: removed))
+        } catch {
+            handleDiskFailure(error)
+        }
+        diskThread?.stop()
+        for case .failed(let error) in takeDiskReports() { handleDiskFailure(error) }
+    }
+}

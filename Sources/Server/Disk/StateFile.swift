@@ -1,0 +1,140 @@
+import COpenSSL
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// When a node with a data directory syncs its write-ahead log to disk, like `appendfsync` in
+/// Redis.
+///
+/// With every policy, records are written to the log before they are acknowledged, so they survive
+/// a crash of the process.
+public enum NodeSyncPolicy: String, Sendable, CaseIterable {
+    /// Syncs records before acknowledging them. Acknowledged writes survive a power failure.
+    case always
+    /// Syncs the log every 10 ms, so a power failure can lose the most recent writes. Changes to
+    /// the node's identity and topology are synced immediately.
+    case batch
+    /// Leaves writing back to the operating system. The log is synced only at checkpoints and at
+    /// shutdown.
+    case off
+}
+
+/// An error in a data or backup directory that the operator must resolve.
+package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
+    package let description: String
+}
+
+/// The `state` file of a data directory, which stores the node's ID, boot epoch and topology and is
+/// replaced atomically. This object also locks the directory, so that two processes cannot run as
+/// the same node.
+final class StateFile {
+    let directory: String
+    private let fsync: FsyncPolicy
+    private let lock: Int32
+    private(set) var writes: UInt64 = 0
+    private(set) var syncs: UInt64 = 0
+
+    private static let magic = Array("GRVSTAT1".utf8)
+    private static let maxSize = 4 << 20
+
+    init(directory: String, fsync: FsyncPolicy) throws(DataDirectoryError) {
+        self.directory = directory
+        self.fsync = fsync
+        if mkdir(directory, 0o755) != 0, errno != EEXIST {
+            throw DataDirectoryError.system("create", directory)
+        }
+        lock = open("\(directory)/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        guard lock >= 0 else { throw DataDirectoryError.system("open", "\(directory)/lock") }
+        guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
+            // All properties are initialised, so `deinit` runs and closes the lock file.
+            throw DataDirectoryError(
+                description: "\(directory) is in use by another process; each node needs its own"
+                    + " data directory")
+        }
+    }
+
+    deinit { close(lock) }
+
+    /// Reads the state, or returns nil if the file does not exist. A corrupt file is an error,
+    /// because guessing could give two nodes the same identity.
+    func read() throws(DataDirectoryError) -> PersistentState? {
+        let path = "\(directory)/state"
+        guard let bytes = try DurableFile.read(path, atMost: Self.maxSize) else { return nil }
+        guard let state = Self.decode(bytes) else { throw DataDirectoryError.corrupt(path) }
+        return state
+    }
+
+    func write(_ state: PersistentState) throws(DataDirectoryError) {
+        syncs += try DurableFile.replaceUsingReserve(
+            directory, "state", with: Self.encode(state), isSynced: fsync != .off)
+        writes += 1
+    }
+
+    /// Encodes the file: magic bytes, SHA-256 of the body, node ID, boot epoch, and the topology in
+    /// its wire format.
+    static func encode(_ state: PersistentState) -> [UInt8] {
+        var body = ByteWriter(capacity: 8192)
+        body.write(state.id.high)
+        body.write(state.id.low)
+        body.write(state.bootEpoch)
+        if let topology = state.topology {
+            body.write(raw: Response.topology(topology).encoded())
+        }
+        return magic + SHA256.digest(body.bytes) + body.bytes
+    }
+
+    static func decode(_ bytes: [UInt8]) -> PersistentState? {
+        guard bytes.count >= magic.count + 32 + 24, bytes.starts(with: magic) else { return nil }
+        let body = Array(bytes[(magic.count + 32)...])
+        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(body)) else {
+            return nil
+        }
+        var reader = ByteReader(body)
+        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+            let bootEpoch = reader.readUInt64()
+        else { return nil }
+        var state = PersistentState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
+        guard reader.remaining > 0 else { return state }
+        let response = body[24...].withUnsafeBytes { try? Response(decoding: $0) }
+        guard case .topology(let topology)? = response else { return nil }
+        state.topology = topology
+        return state
+    }
+}
+
+/// SHA-256 from OpenSSL, used to derive node IDs and to checksum the state and keyring files.
+enum SHA256 {
+    static func digest(_ bytes: [UInt8]) -> [UInt8] {
+        var digest = [UInt8](repeating: 0, count: 32)
+        let code = bytes.withUnsafeBytes { grepvine_sha256($0.baseAddress, $0.count, &digest) }
+        precondition(code == 1, "SHA-256 is not available")
+        return digest
+    }
+}
+
+extension NodeID {
+    /// Derives an ID from the cluster and node names, so that a node without persisted state has
+    /// the same ID after every restart (S1).
+    static func derived(cluster: String, name: String) -> NodeID {
+        let digest = SHA256.digest(Array(cluster.utf8) + [0] + Array(name.utf8))
+        return NodeID(high: word(digest, 0), low: word(digest, 8))
+    }
+
+    /// Returns a random 128-bit ID.
+    static func random() -> NodeID {
+        var bytes = [UInt8](repeating: 0, count: 16)
+        let code = RAND_bytes(&bytes, 16)
+        precondition(code == 1, "the system's random number generator failed")
+        return NodeID(high: word(bytes, 0), low: word(bytes, 8))
+    }
+
+    private static func word(_ bytes: [UInt8], _ offset: Int) -> UInt64 {
+        bytes[offset..<offset + 8].reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}

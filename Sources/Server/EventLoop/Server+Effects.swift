@@ -1,0 +1,198 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineScan
+import GrepvineTransport
+
+/// Executes the effects that the node's state machine returns.
+extension Server {
+    /// Executes all pending effects in order, then sends the resulting frames, replies and
+    /// datagrams in batched system calls.
+    func drainEffects() {
+        repeat {
+            hasResumed = false
+            performEffects()
+            sendFrames()
+            flushDirtySessions()
+            if dirtySessions.isEmpty { beginGroupCommit() }
+        } while !node.context.isDrained || !dirtySessions.isEmpty || hasResumed
+        datagrams.flush()
+    }
+
+    /// Flushes the dirty sessions. A session that is marked dirty during the flush is left for the
+    /// next pass.
+    private func flushDirtySessions() {
+        let count = dirtySessions.count
+        for index in 0..<count { flush(dirtySessions[index]) }
+        dirtySessions.removeFirst(count)
+    }
+
+    private func performEffects() {
+        var rounds = 0
+        while !node.context.isDrained, rounds < 16 {
+            rounds += 1
+            var effects: [Effect] = []
+            swap(&effects, &node.context.effects)
+            for effect in effects { perform(effect) }
+            deliverFastPathReplies()
+            lastRepliedSession = nil
+        }
+    }
+
+    private func deliverFastPathReplies() {
+        guard !node.context.replies.fastPath.isEmpty else { return }
+        swap(&fastPathReplies, &node.context.replies.fastPath)
+        var next = 0
+        while next < fastPathReplies.replies.count {
+            let run = fastPathReplies.sessionRange(from: next)
+            next = run.upperBound
+            guard let session = sessions[fastPathReplies.replies[run.lowerBound].session] else {
+                continue
+            }
+            session.deliver(run, of: fastPathReplies, node: &node)
+            markDirty(session)
+        }
+        fastPathReplies.removeAll()
+    }
+
+    private func perform(_ effect: Effect) {
+        switch effect {
+        case .reply(let response, let id): reply(response, id)
+        case .keys(let page, let id):
+            guard let session = sessions[id.session] else { return }
+            session.deliver(page, id.number, node: &node)
+            markDirty(session)
+        case .message(let message, let client):
+            guard let session = sessions[client] else { return }
+            session.deliver(message)
+            markDirty(session)
+        case .monitorLine(let line, let client):
+            guard let session = sessions[client] else { return }
+            session.deliver(line: line)
+            markDirty(session)
+        case .listKeys(let pattern, let id):
+            sessions[id.session]?.find(pattern, for: id.number, node: &node)
+        case .listClients(let filter, let id): listClients(filter, to: id)
+        case .disconnect(let filter, let id): disconnect(filter, for: id)
+        case .datagram(let bytes, let address): sendDatagram(bytes, to: address)
+        case .keyring(let effect): perform(effect)
+        case .peers(let peers): updatePeers(peers)
+        case .dial(let peer): dial(peer)
+        case .search(let task):
+            if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
+        case .searchNext(let id): _ = searchThread.next(id)
+        case .searchCancel(let id): searchThread.cancel(id)
+        case .index(let task):
+            if !indexThread.index(task) { node.handle(.indexed(task.failureReport), at: now) }
+        case .persist(let persistentState): persist(persistentState)
+        case .log(let event): logEvent(event)
+        case .resolve(let name): resolveSeed(name)
+        case .diagnoseSeeds(let seeds): checkSeeds(seeds)
+        case .chaos(let request, let id): reply(perform(request), id)
+        case .halt(let reason): halt(reason)
+        }
+    }
+
+    private func reply(_ response: Response, _ id: RequestID) {
+        if lastRepliedSession?.id != id.session { lastRepliedSession = sessions[id.session] }
+        guard let session = lastRepliedSession else { return }
+        session.deliver(response, id.number, node: &node)
+        markDirty(session)
+    }
+
+    private func listClients(_ filter: ClientFilter, to id: RequestID) {
+        guard let session = sessions[id.session] else { return }
+        let subscriptions = node.pubSub.subscriptions
+        let lines = matchingClients(filter).compactMap {
+            $0.summary(subscriptions, now: now.instant)
+        }
+        session.deliver(lines.joined(), id.number, node: &node)
+        markDirty(session)
+    }
+
+    private func matchingClients(_ filter: ClientFilter) -> [ServerSession] {
+        sessions.keys.sorted().compactMap { sessions[$0] }.filter { session in
+            session.frontend == .resp && !session.isClosing
+                && filter.accepts(session.id, session.connection.peer.description)
+        }
+    }
+
+    /// Implements CLIENT KILL: replies to the requester, then closes the matching clients once
+    /// their pending replies are sent.
+    private func disconnect(_ filter: ClientFilter, for id: RequestID) {
+        guard let requester = sessions[id.session] else { return }
+        let clients = matchingClients(filter)
+        requester.deliver(.atomic(.count(clients.count), .zero), id.number, node: &node)
+        markDirty(requester)
+        for session in clients {
+            session.isClosing = true
+            markDirty(session)
+        }
+    }
+
+    /// Resolves a seed's host name on a separate thread, because a DNS lookup can take seconds.
+    private func resolveSeed(_ name: Address) {
+        let commands = commands
+        _ = WorkerThread("resolve") {
+            let found = (try? Resolver.resolve(name)) ?? []
+            _ = commands.post(.resolvedSeed(name, found.map(\.address)))
+        }
+    }
+
+    private func checkSeeds(_ seeds: [Address]) {
+        let commands = commands
+        let check = SeedConnectivityCheck(cluster: configuration.node.cluster, node: node.id)
+        _ = WorkerThread.detach("seed-check") {
+            _ = commands.post(.seedsChecked(check.findings(seeds)))
+        }
+    }
+
+    private func halt(_ reason: String) {
+        failure = reason
+        stopDeadline = now.instant
+    }
+
+    private func persist(_ persistentState: PersistentState) {
+        do {
+            try stateFile?.write(persistentState)
+            writeAheadLog?.owner = persistentState.id
+            updateStateFileMetrics()
+        } catch {
+            logEvent(LogEvent(.error, "state-write-failed", ["reason": .text("\(error)")]))
+        }
+    }
+
+    func updateStateFileMetrics() {
+        node.context.metrics.stateWrites = stateFile?.writes ?? 0
+        node.context.metrics.stateSyncs = stateFile?.syncs ?? 0
+    }
+
+    /// Bytes of unsent output at which a peer connection takes no more frames. Further frames stay
+    /// in the peer's outbox, where they make the node apply backpressure.
+    private static let maxPeerOutputBytes = 1 << 20
+
+    /// Moves frames from each peer's outbox to its connection. Without a connection the frames are
+    /// discarded, because the node knows that the link is down, unless the peer has connected to
+    /// this node and the reverse connection is still being established.
+    private func sendFrames() {
+        for index in node.context.peers.all.indices {
+            let outbox = node.context.peers.all[index].outbox
+            guard !outbox.isEmpty else { continue }
+            let peer = node.context.peers.all[index].id
+            guard let session = links[peer]?.session.flatMap({ sessions[$0] }),
+                session.link?.state == .up
+            else {
+                if !node.context.peers.all[index].isDialingBack { outbox.removeAll() }
+                continue
+            }
+            guard session.connection.output.count < Self.maxPeerOutputBytes else {
+                outbox.markBlocked()
+                continue
+            }
+            if !injectFaults(outbox: outbox, of: peer, on: session) {
+                outbox.drain(into: &session.connection.output)
+            }
+            markDirty(session)
+        }
+    }
+}

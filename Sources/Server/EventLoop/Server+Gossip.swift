@@ -1,0 +1,134 @@
+import COpenSSL
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineGossip
+import GrepvineTransport
+
+/// Passes gossip datagrams between the UDP socket and the node, encrypting and decrypting them.
+extension Server {
+    func receiveDatagrams() {
+        for _ in 0..<8 {
+            var inbound: [([UInt8], Address)] = []
+            let count = (try? datagrams.receive { inbound.append((Array($0), $1.address)) }) ?? 0
+            for (bytes, address) in inbound {
+                let way = DelayQueue.Destination.incomingDatagram(from: address)
+                for _ in 0..<injectFaults(datagram: bytes, address, .incoming, on: way) {
+                    receive(datagram: bytes, from: address)
+                }
+            }
+            if count == 0 { return }
+        }
+    }
+
+    func receive(datagram bytes: [UInt8], from address: Address) {
+        let event = vault?.event(for: bytes, from: address)
+        node.handle(event ?? .datagram(bytes, from: address), at: now)
+    }
+
+    func sendDatagram(_ bytes: [UInt8], to address: Address) {
+        var bytes = bytes
+        if GossipEnvelope.format(of: bytes[...]) == .encrypted {
+            guard let vault else {
+                preconditionFailure("cannot encrypt a datagram without a gossip key")
+            }
+            bytes = vault.encrypt(bytes)
+        }
+        if let known = gossipAddresses[address] ?? SocketAddress(address) {
+            if gossipAddresses.count > 8192 { gossipAddresses = [:] }
+            gossipAddresses[address] = known
+            send(datagram: bytes, to: known, address)
+        } else if let found = try? Resolver.resolve(address).first {
+            gossipAddresses[address] = found
+            send(datagram: bytes, to: found, address)
+        }
+    }
+
+    private func send(datagram bytes: [UInt8], to target: SocketAddress, _ address: Address) {
+        for _
+            in 0..<injectFaults(
+                datagram: bytes, address, .outgoing, on: .outgoingDatagram(to: target))
+        {
+            datagrams.send(bytes, to: target)
+        }
+    }
+
+    func perform(_ effect: KeyringEffect) {
+        guard let vault else { return }
+        let before = vault.ring
+        if let event = vault.perform(effect) { node.handle(.keyring(event), at: now) }
+        guard vault.ring != before, let keyringFile else { return }
+        do throws(DataDirectoryError) {
+            try keyringFile.write(vault.content)
+        } catch {
+            logEvent(LogEvent(.error, "keyring-write-failed", ["reason": .text("\(error)")]))
+        }
+    }
+
+    func logKeyring(_ ring: Keyring, isFromFile: Bool) {
+        let given = configuration.gossipKeys.map(\.id)
+        logEvent(
+            LogEvent(
+                .info, "gossip-keys",
+                [
+                    "encryption": .text(configuration.node.gossipEncryption.rawValue),
+                    "version": .count(ring.version.number), "primary": .of(ring.primary),
+                    "keys": .text(ring.keys.map(\.description).joined(separator: " ")),
+                    "from": .text(isFromFile ? keyringFile?.path ?? "" : "configuration"),
+                ]))
+        guard isFromFile, let given = given.first(where: { !ring.keys.contains($0) }) else {
+            return
+        }
+        logEvent(
+            LogEvent(
+                .warning, "gossip-key-ignored",
+                [
+                    "key": .of(given),
+                    "reason": .text(
+                        "the keyring in \(keyringFile?.path ?? "") is newer than the configuration;"
+                            + " remove that file to start with the configured key"),
+                ]))
+    }
+
+    /// Loads the gossip keys. A keyring on disk takes precedence over the configured keys. Returns
+    /// nil if encryption is off.
+    static func loadKeyVault(
+        _ configuration: ServerConfiguration, _ file: KeyringFile?
+    ) throws(DataDirectoryError) -> (vault: KeyVault, isFromFile: Bool)? {
+        guard configuration.gossipEncryption != .off else { return nil }
+        if let persisted = try file?.read() {
+            return (makeKeyVault(configuration, persisted), true)
+        }
+        if configuration.gossipEncryption == nil, configuration.gossipKeys.isEmpty { return nil }
+        let content = try initialKeyring(configuration.gossipKeys)
+        try file?.write(content)
+        return (makeKeyVault(configuration, content), false)
+    }
+
+    private static func makeKeyVault(
+        _ configuration: ServerConfiguration, _ content: KeyringMaterial
+    ) -> KeyVault {
+        KeyVault(cluster: configuration.node.cluster, content, nonce: randomNonce())
+    }
+
+    /// Builds a keyring from the configured keys. Its version is 0, so any keyring change made in
+    /// the cluster supersedes it.
+    private static func initialKeyring(_ keys: [SecretKey]) throws(DataDirectoryError)
+        -> KeyringMaterial
+    {
+        guard let first = keys.first,
+            let ring = Keyring(number: 0, keys: keys.map(\.id), primary: first.id),
+            let content = KeyringMaterial(ring, keys)
+        else {
+            throw DataDirectoryError(
+                description: "gossip encryption requires 1 to \(Keyring.capacity) distinct keys,"
+                    + " but \(keys.count) were given")
+        }
+        return content
+    }
+
+    private static func randomNonce() -> UInt128 {
+        var bytes = [UInt8](repeating: 0, count: 16)
+        precondition(RAND_bytes(&bytes, 16) == 1, "the system's random number generator failed")
+        return bytes.reduce(0) { $0 << 8 | UInt128($1) }
+    }
+}

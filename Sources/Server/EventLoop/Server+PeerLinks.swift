@@ -1,0 +1,161 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineTransport
+
+/// State of the outbound connection to one peer. The server reconnects for as long as the node
+/// lists the peer.
+struct PeerLink {
+    var address: Address
+    /// ID of the connection's session; nil while disconnected.
+    var session: UInt64?
+    var isResolving = false
+    /// Set when the last connection timed out with unacknowledged data. The network may be dropping
+    /// large packets, so the next connection uses a small TCP segment size.
+    var usesSmallPackets = false
+    var failures = 0
+    /// When the last connection attempt started. `deadline` is when to start the next attempt, or
+    /// to abort the one in progress.
+    var lastAttempt = Instant.start
+    var deadline: Instant
+
+    /// Timeout for establishing the TCP connection. Retrying finds a restarted peer sooner than the
+    /// kernel's exponential SYN backoff would.
+    static let connectTimeout = Duration.seconds(1)
+    /// Timeout for the peer's handshake reply, which may be queued behind other work.
+    static let handshakeTimeout = Duration.seconds(3)
+    /// How long sent data may stay unacknowledged before the connection fails (TCP_USER_TIMEOUT).
+    static let tcpUserTimeout = Duration.seconds(4)
+
+    /// Schedules a reconnect with exponential backoff from 50 ms to 1 s, so that a restarted peer
+    /// is found quickly and a dead one costs little.
+    mutating func recordFailure(now: Instant) {
+        session = nil
+        failures += 1
+        let backoff = Duration.milliseconds(min(1000, 50 << min(failures - 1, 5)))
+        deadline = max(lastAttempt + backoff, now + .milliseconds(50))
+    }
+}
+
+extension Server {
+    /// Opens and closes outbound connections to match the node's list of peers.
+    func updatePeers(_ peers: [PeerEndpoint]) {
+        let ids = Set(peers.map(\.id))
+        for id in links.keys.sorted() where !ids.contains(id) {
+            if let session = links[id]?.session.flatMap({ sessions[$0] }) { closeSession(session) }
+            links[id] = nil
+        }
+        for peer in peers {
+            if let link = links[peer.id], link.address == peer.address { continue }
+            if let session = links[peer.id]?.session.flatMap({ sessions[$0] }) {
+                closeSession(session)
+            }
+            links[peer.id] = PeerLink(address: peer.address, deadline: now.instant)
+        }
+        connectLinks()
+    }
+
+    /// Reconnects immediately to a peer that was just heard from, unless it is connected or an
+    /// attempt started less than 200 ms ago.
+    func dial(_ id: NodeID) {
+        guard let link = links[id], !link.isResolving else { return }
+        if let session = link.session.flatMap({ sessions[$0] }) {
+            guard session.connection.isConnecting,
+                link.lastAttempt + .milliseconds(200) <= now.instant
+            else { return }
+            closeSession(session)
+        }
+        links[id]?.failures = 0
+        links[id]?.deadline = now.instant
+        connectLinks()
+    }
+
+    /// Aborts the connection attempts that have timed out and starts those that are due.
+    func connectLinks() {
+        for (_, link) in links.sorted(by: { $0.key < $1.key }) where link.deadline <= now.instant {
+            if let session = link.session.flatMap({ sessions[$0] }) { closeSession(session) }
+        }
+        for (id, link) in links.sorted(by: { $0.key < $1.key })
+        where link.session == nil && !link.isResolving && link.deadline <= now.instant {
+            links[id]?.lastAttempt = now.instant
+            if let address = SocketAddress(link.address) {
+                connect(id, to: address)
+            } else {
+                resolve(id, link.address)
+            }
+        }
+        nextLinkDeadline =
+            links.values.filter { !$0.isResolving }.map(\.deadline).min() ?? .distantFuture
+    }
+
+    /// Resolves a peer's host name on a separate thread, because a DNS lookup can take seconds.
+    private func resolve(_ id: NodeID, _ address: Address) {
+        links[id]?.isResolving = true
+        let commands = commands
+        let isStarted = WorkerThread.detach("resolve") {
+            let found = try? Resolver.resolve(address).first
+            _ = commands.post(.resolved(id, address, found))
+        }
+        if !isStarted { handleResolved(id, address, nil) }
+    }
+
+    func handleResolved(_ id: NodeID, _ address: Address, _ found: SocketAddress?) {
+        guard links[id]?.address == address else { return }
+        links[id]?.isResolving = false
+        if let found { connect(id, to: found) } else { handleLinkFailure(id) }
+    }
+
+    private func connect(_ id: NodeID, to address: SocketAddress) {
+        guard !isPartitioned(id) else { return handleLinkFailure(id) }
+        do throws(SocketError) {
+            let connection = try Connection(
+                to: address, clampsMSS: links[id]?.usesSmallPackets ?? false, inputLimit: 1 << 20,
+                outputLimit: configuration.node.limits.maxPeerOutputBytes * 2)
+            connection.setAckTimeout(to: PeerLink.tcpUserTimeout)
+            let session = ServerSession(
+                connection, link: OutboundPeerSession(peer: id), id: nextSessionID())
+            session.interest =
+                connection.isConnecting ? [.write, .edgeTriggered] : [.read, .edgeTriggered]
+            links[id]?.session = session.id
+            links[id]?.deadline = now.instant + PeerLink.connectTimeout
+            register(session)
+            if !connection.isConnecting { finishConnecting(session) }
+        } catch {
+            handleLinkFailure(id)
+        }
+    }
+
+    private func handleLinkFailure(_ id: NodeID) {
+        links[id]?.recordFailure(now: now.instant)
+        nextLinkDeadline = min(nextLinkDeadline, links[id]?.deadline ?? .distantFuture)
+        node.handle(.linkDown(id), at: now)
+    }
+
+    /// Completes a non-blocking connect: sends the handshake on success and closes the session on
+    /// failure.
+    func finishConnecting(_ session: ServerSession) {
+        do throws(SocketError) {
+            try session.connection.finishConnecting()
+        } catch {
+            return closeSession(session)
+        }
+        if let peer = session.link?.peer {
+            links[peer]?.deadline = now.instant + PeerLink.handshakeTimeout
+        }
+        session.link?.sendHello(node: node, output: &session.connection.output)
+        markDirty(session)
+    }
+
+    /// Resets the backoff and the timeout once the peer has accepted the handshake.
+    func handleLinkHandshake(_ link: OutboundPeerSession) {
+        guard link.state == .up else { return }
+        links[link.peer]?.failures = 0
+        links[link.peer]?.deadline = .distantFuture
+    }
+
+    /// Schedules a reconnect after an outbound connection broke or was rejected.
+    func handleLinkClosed(_ link: OutboundPeerSession, didTimeOut: Bool) {
+        links[link.peer]?.usesSmallPackets = didTimeOut
+        handleLinkFailure(link.peer)
+    }
+}

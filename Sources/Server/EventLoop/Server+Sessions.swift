@@ -1,0 +1,318 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineStorage
+import GrepvineTransport
+
+/// Connection handling: accepts, reads, writes, and disconnects slow clients.
+extension Server {
+    func accept(_ listener: Listener, _ make: (Connection) -> ServerSession) {
+        for _ in 0..<256 {
+            guard let accepted = acceptNext(of: listener) else { return }
+            let isRedis = listener === listeners.resp
+            let connection = Connection(
+                accepted,
+                inputLimit: isRedis ? RedisConnection.maxInputSize : FrameHeader.maxFrameSize * 2,
+                outputLimit: configuration.node.limits.maxClientOutputBytes)
+            let session = make(connection)
+            if clientCount >= clientLimit { admitOverLimit(session) }
+            register(session)
+            if session.isClosing { markDirty(session) }
+        }
+    }
+
+    /// Accepts one pending connection. If the process is out of file descriptors, accepting pauses
+    /// for one second and connections wait in the listen backlog.
+    private func acceptNext(of listener: Listener) -> AcceptedSocket? {
+        do throws(SocketError) {
+            return try listener.accept()
+        } catch {
+            if error.isOutOfDescriptors {
+                node.context.warn("accept-paused", ["reason": .of(error)])
+                watchListeners([])
+                node.handle(.dataPlane(isHealthy: false), at: now)
+                acceptResumeTime = now.instant + .seconds(1)
+            }
+            return nil
+        }
+    }
+
+    func watchListeners(_ interest: PollInterest) {
+        let watched = [
+            (listeners.rpc.descriptor, PollToken.rpc), (listeners.resp?.descriptor, PollToken.resp),
+            (listeners.http?.descriptor, PollToken.http),
+        ]
+        for case (let descriptor?, let token) in watched {
+            try? poller.modify(descriptor, token: token, interest: interest)
+        }
+    }
+
+    func register(_ session: ServerSession) {
+        let descriptor = session.connection.descriptor
+        guard (try? poller.add(descriptor, token: session.id, interest: session.interest)) != nil
+        else { return session.connection.close() }
+        sessions[session.id] = session
+        node.context.metrics.connections += 1
+        node.context.metrics.openConnections = sessions.count
+        session.partialInput = session.isHandshaking ? (now.instant, 0) : nil
+    }
+
+    func nextSessionID() -> UInt64 {
+        lastSessionID += 1
+        return lastSessionID
+    }
+
+    func rpcSession(_ connection: Connection) -> ServerSession {
+        let session = RPCSession(id: nextSessionID(), address: connection.peer.description)
+        return ServerSession(connection, rpc: session)
+    }
+
+    func respSession(_ connection: Connection) -> ServerSession {
+        let session = RedisConnection(
+            id: nextSessionID(), address: connection.peer.description,
+            limits: configuration.node.limits, commandStats: commandLog, now: now)
+        session.localAddress = "\(configuration.node.address.host):\(configuration.node.respPort)"
+        return ServerSession(connection, resp: session)
+    }
+
+    func httpSession(_ connection: Connection) -> ServerSession {
+        ServerSession(connection, http: HTTPSession(id: nextSessionID()))
+    }
+
+    func handleReadiness(_ session: ServerSession, _ readiness: PollEvent) {
+        if session.connection.isConnecting {
+            guard readiness.isWritable || readiness.isHungUp else { return }
+            return finishConnecting(session)
+        }
+        if readiness.isReadable || readiness.isHungUp { read(session, readiness) }
+        if readiness.isWritable { markDirty(session) }
+    }
+
+    private func read(_ session: ServerSession, _ readiness: PollEvent) {
+        let outcome = session.connection.fill()
+        rearmIfNeeded(session, after: outcome, of: readiness)
+        if session.lingeringSince != nil { return discardInput(outcome, of: session) }
+        switch outcome {
+        case .read:
+            if session.prepare(node: node, into: &prefetches) {
+                return sessionsWithInput.append(session)
+            }
+            let wasHandshaking = session.isHandshaking
+            if !injectInputFaults(of: session) { session.receive(node: &node) }
+            if wasHandshaking, !session.isHandshaking { handleHandshake(session) }
+            trackPartialInput(session)
+        case .wouldBlock, .full: break
+        case .closed:
+            session.isHalfClosed = true
+        case .failed: return closeSession(session)
+        }
+        markDirty(session)
+    }
+
+    /// Re-arms the socket if this read may have left data or an end of file unread, because
+    /// edge-triggered epoll would not report it again.
+    private func rearmIfNeeded(
+        _ session: ServerSession, after outcome: Connection.FillResult, of readiness: PollEvent
+    ) {
+        switch outcome {
+        case .read where session.connection.mayHaveMoreInput || readiness.isReadClosed, .full: break
+        default: return
+        }
+        try? poller.modify(
+            session.connection.descriptor, token: session.id, interest: session.interest)
+    }
+
+    /// Executes the commands read from Redis clients in this loop iteration. All their keys are
+    /// prefetched first, so that cache misses overlap. Replies are sent immediately where possible,
+    /// so that one client can proceed while the next one's commands execute.
+    func executeReadCommands() {
+        guard !sessionsWithInput.isEmpty else { return }
+        if prefetches.count > 1 {
+            prefetches.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
+        }
+        prefetches.removeAll(keepingCapacity: true)
+        for session in sessionsWithInput {
+            session.receive(node: &node)
+            trackPartialInput(session)
+            // There is nothing to send or re-arm until the other replicas have replied.
+            if session.connection.output.isEmpty, session.isWaiting, !session.isPaused { continue }
+            // With persistence, flushing is deferred so that the writes of all sessions reach the
+            // WAL together.
+            if node.context.isDrained, !session.isDirty, writeAheadLog == nil {
+                flush(session)
+            } else {
+                markDirty(session)
+            }
+        }
+        sessionsWithInput.removeAll(keepingCapacity: true)
+    }
+
+    /// Handles a completed handshake, which identifies the remote end as a peer or a client.
+    private func handleHandshake(_ session: ServerSession) {
+        if let peer = session.peer {
+            guard !isPartitioned(peer) else { return closeSession(session) }
+            session.isPeer = true
+            peerSessionCount += 1
+            releaseOverflowSlot(session)
+        } else if let link = session.link {
+            handleLinkHandshake(link)
+        }
+    }
+
+    /// Records when a partially received command started waiting, for the client timeout.
+    func trackPartialInput(_ session: ServerSession) {
+        if session.connection.input.isEmpty || session.isWaiting || session.isPaused {
+            session.partialInput = nil
+        } else if session.partialInput == nil {
+            session.partialInput = (now.instant, session.connection.bytesReceived)
+        }
+    }
+
+    /// Schedules the session to be flushed in this loop iteration, because its output or poll
+    /// interest may have changed.
+    func markDirty(_ session: ServerSession) {
+        guard !session.isDirty else { return }
+        session.isDirty = true
+        dirtySessions.append(session)
+    }
+
+    /// Sends a session's pending output and updates its poll interest.
+    func flush(_ session: ServerSession) {
+        session.isDirty = false
+        guard session.connection.isEstablished else { return }
+        resume(session)
+        if !session.wantsInput {
+            if session.isThrottled { enqueue(session, in: &throttledSessions) }
+            if let values = session.takeAwaitedValues() { read(values, for: session) }
+        }
+        guard writeAheadLog == nil || writeWAL() else { return }
+        let outcome = session.connection.flush(upTo: durableOutputEnd(of: session))
+        switch outcome {
+        case .done:
+            session.stalledOutput = nil
+            // The output buffer has drained, so the frames held in the peer's outbox can follow.
+            if let link = session.link, node.context.peers.isBlocked(link.peer) {
+                markDirty(session)
+            }
+            if session.canResume {
+                enqueue(session, in: &runnableSessions)
+            } else if session.isHalfClosed && !session.repliesAfterHalfClose {
+                return closeSession(session)
+            } else if session.isClosing && !session.isWaiting {
+                return beginLingeringClose(session)
+            }
+        case .withheld:
+            session.stalledOutput = nil
+            if session.connection.isOverOutputLimit {
+                return disconnectSlow(session, "output-limit")
+            }
+            if session.canResume { enqueue(session, in: &runnableSessions) }
+        case .wouldBlock:
+            session.stalledOutput = session.stalledOutput ?? (now.instant, session.progress)
+            if session.connection.isOverOutputLimit {
+                return disconnectSlow(session, "output-limit")
+            }
+        case .failed: return closeSession(session)
+        }
+        updateInterest(session, wantsToWrite: outcome == .wouldBlock)
+    }
+
+    private func updateInterest(_ session: ServerSession, wantsToWrite: Bool) {
+        var interest = PollInterest.edgeTriggered
+        if session.shouldReadSocket || mayReadAhead(of: session), !session.isHalfClosed {
+            interest.insert(.read)
+        }
+        if wantsToWrite { interest.insert(.write) }
+        guard interest != session.interest else { return }
+        session.interest = interest
+        try? poller.modify(session.connection.descriptor, token: session.id, interest: interest)
+    }
+
+    /// Returns whether to keep reading from a client that is not reading its replies, up to the
+    /// read-ahead limits. Otherwise a client that sends its entire pipeline first would deadlock
+    /// (decision 0024).
+    private func mayReadAhead(of session: ServerSession) -> Bool {
+        let bytes = session.isOutputBacklogged ? session.connection.input.count : 0
+        readAhead += bytes - session.readAhead
+        session.readAhead = bytes
+        return session.isOutputBacklogged && bytes < Self.maxReadAhead
+            && readAhead < Self.maxTotalReadAhead
+    }
+
+    private static let maxReadAhead = 64 << 20
+    private static let maxTotalReadAhead = 256 << 20
+
+    /// Closes the connection and notifies the node, which releases the session's state.
+    func closeSession(_ session: ServerSession) {
+        guard sessions.removeValue(forKey: session.id) != nil else { return }
+        lastRepliedSession = nil
+        readAhead -= session.readAhead
+        node.context.metrics.openConnections = sessions.count
+        try? poller.remove(session.connection.descriptor)
+        closedTraffic.received &+= session.connection.bytesReceived
+        closedTraffic.sent &+= session.connection.bytesSent
+        session.connection.close()
+        if session.isPeer { peerSessionCount -= 1 }
+        releaseOverflowSlot(session)
+        if let link = session.link {
+            handleLinkClosed(link, didTimeOut: session.connection.didTimeOut)
+        } else {
+            commandLog.monitor(session.id, isOn: false)
+            node.handle(.sessionClosed(session.id), at: now)
+        }
+    }
+
+    private func disconnectSlow(_ session: ServerSession, _ reason: String) {
+        node.context.metrics.connectionsDisconnected += 1
+        logEvent(
+            LogEvent(
+                .warning, "slow-connection-closed",
+                ["address": .text(session.connection.peer.description), "reason": .text(reason)]))
+        closeSession(session)
+    }
+
+    /// Runs once a second: updates metrics, resumes accepting, closes connections that are too slow
+    /// to send a command or read their replies, and shrinks idle buffers.
+    func runPeriodicTasks() {
+        nextPeriodicTasks = now.instant + .seconds(1)
+        updateProcessMetrics()
+        updateDiskMetrics()
+        if let resumeTime = acceptResumeTime, resumeTime <= now.instant, stopDeadline == nil {
+            acceptResumeTime = nil
+            watchListeners(.read)
+            node.handle(.dataPlane(isHealthy: true), at: now)
+        }
+        for id in sessions.keys.sorted() {
+            guard let session = sessions[id] else { continue }
+            if session.partialInput == nil { trackPartialInput(session) }
+            if isTooSlow(&session.partialInput, session.connection.bytesReceived) {
+                disconnectSlow(session, "request-timeout")
+            } else if isTooSlow(&session.stalledOutput, session.progress) {
+                disconnectSlow(session, "reply-timeout")
+            } else if let hungUp = session.lingeringSince, now.instant - hungUp > Self.lingerTimeout
+            {
+                closeSession(session)
+            } else if session.connection.input.isEmpty, session.connection.output.isEmpty {
+                session.shrink()
+            }
+        }
+    }
+
+    /// Minimum transfer rate at which a large request or reply may take longer than the client
+    /// timeout.
+    private static let minBytesPerSecond: Int64 = 1024
+
+    /// Returns whether a transfer stayed below the minimum rate for one client timeout. Each
+    /// elapsed timeout starts a new measurement window.
+    private func isTooSlow(_ window: inout (since: Instant, bytes: UInt64)?, _ bytes: UInt64)
+        -> Bool
+    {
+        guard let (since, earlier) = window, now.instant - since > configuration.clientTimeout
+        else {
+            return false
+        }
+        window = (now.instant, bytes)
+        let minBytes = (now.instant - since).wholeMilliseconds * Self.minBytesPerSecond / 1000
+        return Int64(bytes - earlier) < minBytes
+    }
+}

@@ -1,0 +1,226 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineStorage
+import GrepvineTransport
+
+/// One connection of the event loop: its socket, its protocol handler and its scheduling state.
+final class ServerSession {
+    // Only the event loop thread uses a session, and exclusivity checks would cost a few percent.
+    /// The protocol handler. Exactly one of these four properties is non-nil.
+    @exclusivity(unchecked) private var resp: RedisConnection?
+    @exclusivity(unchecked) private var rpc: RPCSession?
+    @exclusivity(unchecked) private var http: HTTPSession?
+    @exclusivity(unchecked) private(set) var link: OutboundPeerSession?
+
+    /// The protocol of a connection. Outbound connections to peers count as `rpc`.
+    enum Frontend: Hashable { case resp, rpc, http }
+
+    let id: UInt64
+    let connection: Connection
+    /// The events for which the socket is registered with the poller.
+    @exclusivity(unchecked) var interest: PollInterest = [.read, .edgeTriggered]
+    /// Whether the session is queued to be flushed in this loop iteration.
+    @exclusivity(unchecked) var isDirty = false
+    /// Whether the remote end is a peer node, which does not count towards the client limit.
+    @exclusivity(unchecked) var isPeer = false
+    /// Whether the connection was accepted above the client limit.
+    var isOverflow = false
+    /// Whether to close the connection once its remaining output is sent.
+    @exclusivity(unchecked) var isClosing = false
+    /// Set during shutdown: the client receives its outstanding replies, but no new request is
+    /// started.
+    @exclusivity(unchecked) var isDraining = false
+    /// Whether the protocol handler has stopped consuming input because of backpressure.
+    @exclusivity(unchecked) private(set) var isPaused = false
+    /// Whether the remote end has shut down its sending side.
+    @exclusivity(unchecked) var isHalfClosed = false
+    /// When the server shut down its sending side. Input received after that is discarded.
+    @exclusivity(unchecked) var lingeringSince: Instant?
+    /// The last loop iteration in which the session resumed processing its buffered input.
+    @exclusivity(unchecked) var lastResumedIteration: UInt64 = 0
+    /// Whether the session is in the server's runnable or throttled queue.
+    @exclusivity(unchecked) var isQueued = false
+    /// When an incomplete command started waiting for more input, and the total bytes received by
+    /// then.
+    @exclusivity(unchecked) var partialInput: (since: Instant, bytes: UInt64)?
+    /// The offset (see `Connection.outputEnd`) up to which output no longer waits for an fsync.
+    @exclusivity(unchecked) var durableEnd: UInt64 = 0
+    /// Whether the session is queued for the next fsync.
+    @exclusivity(unchecked) var isAwaitingSync = false
+    /// This session's share of the server's `readAhead` total, in bytes.
+    @exclusivity(unchecked) var readAhead = 0
+    /// When output became blocked on the socket, and the value of `progress` at that time.
+    @exclusivity(unchecked) var stalledOutput: (since: Instant, bytes: UInt64)?
+
+    init(_ connection: Connection, resp: RedisConnection) {
+        (id, self.connection, self.resp) = (resp.id, connection, resp)
+    }
+
+    init(_ connection: Connection, rpc: RPCSession) {
+        (id, self.connection, self.rpc) = (rpc.id, connection, rpc)
+    }
+
+    init(_ connection: Connection, http: HTTPSession) {
+        (id, self.connection, self.http) = (http.id, connection, http)
+    }
+
+    init(_ connection: Connection, link: OutboundPeerSession, id: UInt64) {
+        (self.id, self.connection, self.link) = (id, connection, link)
+    }
+
+    /// Parses a Redis client's input ahead of execution and collects the keys to prefetch. Returns
+    /// false if the input should be processed immediately instead.
+    func prepare(node: borrowing Node, into prefetches: inout [RecordStore.Prefetch]) -> Bool {
+        resp?.prepare(
+            connection.input, node: node, output: connection.output, into: &prefetches) ?? false
+    }
+
+    /// Passes the buffered input to the protocol handler.
+    func receive(node: inout Node) {
+        if isDraining, !isPeer, link == nil, http == nil, resp?.isMidCommand != true { return }
+        if resp != nil {
+            resp!.receive(&connection.input, node: &node, output: &connection.output)
+            isClosing = isClosing || resp!.isClosing
+        } else if rpc != nil {
+            rpc!.receive(&connection.input, node: &node, output: &connection.output)
+            isClosing = isClosing || rpc!.state == .closing
+        } else if http != nil {
+            http!.receive(&connection.input, node: &node, output: &connection.output)
+            isClosing = isClosing || http!.isClosing
+        } else {
+            link!.receive(&connection.input, node: &node)
+            isClosing = isClosing || link!.state == .closing
+        }
+        isPaused = !wantsInput
+    }
+
+    var frontend: Frontend { resp != nil ? .resp : http != nil ? .http : .rpc }
+
+    /// Whether the client's next request waits for the node to have capacity.
+    var isThrottled: Bool { resp?.isThrottled ?? rpc?.isThrottled ?? false }
+
+    /// Returns the cold values that must be read from disk before the next commands can run. Each
+    /// set is returned only once.
+    func takeAwaitedValues() -> [ColdValue]? {
+        if let resp { return resp.coldValueWait.takeValuesToLoad() }
+        return rpc?.coldValueWait.takeValuesToLoad()
+    }
+
+    func coldValuesLoaded() {
+        resp?.coldValueWait.finish()
+        rpc?.coldValueWait.finish()
+    }
+
+    /// Processes frames that come from fault injection instead of the connection's input buffer.
+    func receive(frames: inout IOBuffer, node: inout Node) {
+        rpc?.receive(&frames, node: &node, output: &connection.output, canDefer: false)
+        isClosing = isClosing || rpc?.state == .closing
+    }
+
+    /// Delivers the response to a request that completed asynchronously.
+    func deliver(_ response: Response, _ number: UInt64, node: inout Node) {
+        if resp != nil {
+            resp!.deliver(response, number, node: &node, output: &connection.output)
+            isClosing = isClosing || resp!.isClosing
+        }
+        rpc?.deliver(response, number, node: node, output: &connection.output)
+        if http != nil {
+            http!.deliver(response, number, node: &node, output: &connection.output)
+            isClosing = isClosing || http!.isClosing
+        }
+    }
+
+    /// Delivers the replies to a Redis client's fast path GETs and SETs that completed
+    /// asynchronously.
+    func deliver(_ run: Range<Int>, of replies: borrowing FastPathReplies, node: inout Node) {
+        guard let resp else { return }
+        for index in run {
+            resp.deliver(
+                replies.replies[index], of: replies, node: &node, output: &connection.output)
+        }
+    }
+
+    func deliver(_ keys: KeysPage, _ number: UInt64, node: inout Node) {
+        resp?.deliver(keys, number, node: &node, output: &connection.output)
+    }
+
+    func deliver(_ message: PublishedMessage) {
+        resp?.deliver(message, output: &connection.output)
+        isClosing = isClosing || resp?.isClosing == true
+    }
+
+    func deliver(line: [UInt8]) { resp?.deliver(line: line, output: &connection.output) }
+
+    func find(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
+        resp?.scanKeys(pattern, for: number, node: &node)
+    }
+
+    func deliver(_ text: String, _ number: UInt64, node: inout Node) {
+        resp?.deliver(text, number, node: &node, output: &connection.output)
+    }
+
+    /// Returns this connection's CLIENT LIST line, or nil if it is not a Redis connection.
+    func summary(_ subscriptions: Subscriptions, now: Instant) -> String? {
+        resp?.clientListLine(subscriptions, now: now)
+    }
+
+    /// Whether the protocol handler can accept more input now.
+    var wantsInput: Bool {
+        if isClosing || connection.output.count >= RedisConnection.outputHighWaterMark {
+            return false
+        }
+        return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
+    }
+
+    /// Whether to read from the socket. Reading continues during a streaming response or a blocking
+    /// command, so that a disconnect is detected.
+    var shouldReadSocket: Bool {
+        if wantsInput || lingeringSince != nil { return true }
+        let isLongRunning = http?.isStreaming ?? resp?.isBlocked ?? false
+        return isLongRunning && connection.input.count < Self.maxInputWhileBlocked
+    }
+
+    /// Whether a Redis client's unread replies have reached the pause threshold. Many client
+    /// libraries send an entire pipeline before they read any reply.
+    var isOutputBacklogged: Bool {
+        resp != nil && !isClosing && connection.output.count >= RedisConnection.outputHighWaterMark
+    }
+
+    /// Bytes transferred on the connection so far, used to detect a stalled client. Received bytes
+    /// count only for Redis clients.
+    var progress: UInt64 { connection.bytesSent &+ (resp == nil ? 0 : connection.bytesReceived) }
+
+    /// Maximum bytes of further requests to buffer during a streaming response or a blocking
+    /// command.
+    private static let maxInputWhileBlocked = 64 << 10
+
+    /// Whether the protocol handler was paused and can now continue.
+    var canResume: Bool { isPaused && wantsInput }
+
+    /// The node ID that the remote peer gave in its handshake; nil for clients and outbound
+    /// connections.
+    var peer: NodeID? {
+        if case .peer(let id)? = rpc?.state { return id }
+        return nil
+    }
+
+    /// Whether Redis or RPC requests are in flight. HTTP requests are not considered.
+    var isWaiting: Bool { !(resp?.isIdle ?? true) || (rpc?.pendingRequests ?? 0) > 0 }
+
+    /// Whether outstanding replies are still sent after the client has half-closed, as Redis
+    /// clients expect. For RPC, HTTP, greps and blocking commands, a half-close is treated as a
+    /// disconnect.
+    var repliesAfterHalfClose: Bool {
+        resp.map { !$0.isIdle && !$0.waitsForGrep && !$0.isBlocked } ?? false
+    }
+
+    /// Releases the buffer memory that a burst of traffic allocated.
+    func shrink() {
+        connection.shrink(keeping: 64 << 10)
+        resp?.shrink()
+    }
+
+    /// Whether the RPC handshake is still incomplete.
+    var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
+}

@@ -1,0 +1,406 @@
+import CLinux
+public import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineGossip
+import GrepvineScan
+import GrepvineStorage
+import GrepvineTransport
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// A Grepvine node embedded in this process. A single event loop thread owns the node and its
+/// sockets.
+///
+/// ```swift
+/// let server = try GrepvineServer(GrepvineServerConfiguration())
+/// try await server.run()  // until the task is cancelled
+/// ```
+///
+/// To run a node for the duration of a closure, use `withServer(_:_:)`.
+public final class GrepvineServer: @unchecked Sendable {
+    // Sendable: only the event loop thread touches mutable state. Other threads use `stop`, which
+    // posts to a mailbox, the atomic `lifecycle` flags and immutable properties.
+
+    /// The maximum size of a value that the wire protocol supports, in bytes (16 MiB).
+    public static let maxValueSize = 16 << 20
+
+    /// The effective configuration, including the node's default name and bound addresses.
+    public let configuration: GrepvineServerConfiguration
+    /// The advertised host and the bound RPC and gossip port. Clients can use it as a seed.
+    public let address: GrepvineAddress
+    /// The bound port for Redis clients, or 0 if that endpoint is disabled.
+    public let respPort: UInt16
+    /// The bound HTTP port, or 0 if that endpoint is disabled.
+    public let httpPort: UInt16
+
+    /// A message from another thread to the event loop.
+    enum Command: Sendable {
+        case stop
+        case resolved(NodeID, Address, SocketAddress?)
+        case resolvedSeed(Address, [Address])
+        case seedsChecked([SeedDiagnosis])
+    }
+
+    // Exclusivity checks are off because only the event loop thread uses the node, which is passed
+    // `inout` throughout an iteration.
+    @exclusivity(unchecked) var node: Node
+    @exclusivity(unchecked) var poller: Poller
+    var log: LogWriter
+    let listeners: Listeners
+    let datagrams: DatagramSocket
+    let wakeup: Wakeup
+    let commands: Mailbox<Command>
+    let searchReports: Mailbox<SearchReport>
+    let searchThread: SearchThread
+    let indexReports: Mailbox<IndexReport>
+    let indexThread: IndexThread
+    let prefaultThread: PrefaultThread
+    let stateFile: StateFile?
+    /// The gossip keys; nil without encryption.
+    let vault: KeyVault?
+    let keyringFile: KeyringFile?
+    /// The write-ahead log. It and the disk thread are nil without a data directory.
+    let writeAheadLog: WriteAheadLog?
+    let diskThread: DiskThread?
+    let diskReports: Mailbox<DiskThread.Report>?
+    /// IDs of the sessions whose cold values have been read from disk.
+    let coldReadReports: Mailbox<UInt64>
+    let coldReadThread: ColdReadThread?
+    /// Whether the disk thread has a job whose report is still outstanding.
+    @exclusivity(unchecked) var isDiskBusy = false
+    /// Whether a disk write or fsync has failed. No further output is sent after that.
+    @exclusivity(unchecked) var hasDiskFailed = false
+    /// Total bytes of input buffered from clients that are not reading their replies.
+    @exclusivity(unchecked) var readAhead = 0
+    /// Sessions whose replies wait for an fsync that has not started yet.
+    @exclusivity(unchecked) var sessionsAwaitingSync: [ServerSession] = []
+    /// Sessions covered by the fsync in progress, each with the output offset that it may send
+    /// afterwards.
+    @exclusivity(unchecked) var syncingSessions: [(session: ServerSession, end: UInt64)] = []
+    @exclusivity(unchecked) var nextSync = Instant.start
+    @exclusivity(unchecked) var nextCheckpoint = Instant.start
+    /// The earliest time at which `disk-full` may be logged again.
+    var nextDiskFullLog = Instant.start
+    @exclusivity(unchecked) var sessions: [UInt64: ServerSession] = [:]
+    /// The session that received the last reply, cached because consecutive replies often go to the
+    /// same session.
+    @exclusivity(unchecked) var lastRepliedSession: ServerSession?
+    /// Fast path replies taken from the node for delivery to their sessions.
+    @exclusivity(unchecked) var fastPathReplies = FastPathReplies()
+    @exclusivity(unchecked) var links: [NodeID: PeerLink] = [:]
+    /// Injects faults into peer traffic; nil without `--enable-chaos`.
+    @exclusivity(unchecked) var faultFilter: FaultFilter?
+    var gossipAddresses: [Address: SocketAddress] = [:]
+    @exclusivity(unchecked) var dirtySessions: [ServerSession] = []
+    /// Whether a session processed more input while output was being flushed.
+    @exclusivity(unchecked) var hasResumed = false
+    /// Number of event loop iterations so far.
+    @exclusivity(unchecked) var iteration: UInt64 = 0
+    /// Sessions with remaining work, to be resumed in the next iteration.
+    @exclusivity(unchecked) var runnableSessions: [ServerSession] = []
+    /// FIFO queue of sessions whose next command waits for the node to have capacity.
+    @exclusivity(unchecked) var throttledSessions: [ServerSession] = []
+    /// Redis sessions that received input in this iteration. `prefetches` lists the keys that their
+    /// commands access.
+    @exclusivity(unchecked) var sessionsWithInput: [ServerSession] = []
+    @exclusivity(unchecked) var prefetches: [RecordStore.Prefetch] = []
+    var lastSessionID: UInt64 = 1 << 16
+    /// Records Redis clients' commands for MONITOR and SLOWLOG.
+    let commandLog = CommandStats()
+    /// The effective client limit: `maxConnections`, or less if the file descriptor limit is too
+    /// low.
+    var clientLimit = 0
+    /// IDs of the sessions accepted above the client limit, per front end, oldest first.
+    var overflowSessions: [ServerSession.Frontend: [UInt64]] = [:]
+    /// The request counter at the last metrics update, for computing requests per second.
+    var previousRequestCount: UInt64 = 0
+    /// Total bytes received and sent on connections that have been closed.
+    var closedTraffic: (received: UInt64, sent: UInt64) = (0, 0)
+    /// Number of inbound sessions that belong to peers.
+    var peerSessionCount = 0
+    @exclusivity(unchecked) var nextPeriodicTasks = Instant.start
+    /// When to resume accepting connections after running out of file descriptors.
+    var acceptResumeTime: Instant?
+    @exclusivity(unchecked) var nextLinkDeadline = Instant.distantFuture
+    /// The deadline for graceful shutdown; nil until shutdown begins.
+    @exclusivity(unchecked) var stopDeadline: Instant?
+    @exclusivity(unchecked) var now: EventTime
+    /// The fatal error that stopped the event loop, if any.
+    package internal(set) var failure: String?
+    let lifecycle = ServerLifecycle()
+
+    /// Binds the ports, loads the data directory and creates the node, which logs to standard
+    /// error. Nothing is sent until `run()` is called.
+    ///
+    /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
+    ///   keys are invalid, or the node or cluster name exceeds 64 bytes.
+    public convenience init(_ configuration: GrepvineServerConfiguration) throws {
+        let configuration = configuration.named
+        try self.init(configuration, log: LogWriter(node: configuration.node.name))
+    }
+
+    /// Binds the ports, loads the data directory and creates the node, which passes its log events
+    /// to a closure. Nothing is sent until `run()` is called.
+    ///
+    /// - Parameters:
+    ///   - configuration: The server's settings.
+    ///   - log: Receives the events of all levels. It runs on the node's thread and must not block.
+    /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
+    ///   keys are invalid, or the node or cluster name exceeds 64 bytes.
+    public convenience init(
+        _ configuration: GrepvineServerConfiguration,
+        log: @escaping @Sendable (NodeLogEvent) -> Void
+    ) throws {
+        let configuration = configuration.named
+        try self.init(
+            configuration, log: LogWriter(node: configuration.node.name, handler: log))
+    }
+
+    /// Binds the ports, loads the data directory and creates the node. Nothing is sent until the
+    /// event loop runs.
+    package init(_ configuration: ServerConfiguration, log: LogWriter) throws {
+        for name in [configuration.node.name, configuration.node.cluster]
+        where name.utf8.count > GossipLimit.maxMemberNameLength {
+            throw Failure(
+                .badRequest,
+                "the name \(name) is \(name.utf8.count) bytes, the limit is"
+                    + " \(GossipLimit.maxMemberNameLength)")
+        }
+        now = SystemClock.now()
+        poller = try Poller(capacity: 512)
+        self.log = log
+        let datagrams: DatagramSocket
+        (listeners, datagrams) = try Listeners.bind(configuration)
+        self.datagrams = datagrams
+        let host = configuration.advertisedHost ?? configuration.listenHost
+        address = Address(host: host, port: datagrams.local.port)
+        respPort = listeners.resp?.local.port ?? 0
+        httpPort = listeners.http?.local.port ?? 0
+        wakeup = try Wakeup()
+        commands = Mailbox(capacity: 1024, wakeup: wakeup)
+        searchReports = Mailbox(
+            capacity: configuration.node.limits.maxConcurrentSearches * 4, wakeup: wakeup)
+        searchThread = try SearchThread(
+            reports: searchReports, capacity: configuration.node.limits.maxConcurrentSearches)
+        indexReports = Mailbox(capacity: IndexThread.capacity, wakeup: wakeup)
+        let spillLimit = configuration.spillLimit
+        indexThread = try IndexThread(
+            reports: indexReports, directory: spillLimit == nil ? nil : configuration.dataDirectory)
+        prefaultThread = try PrefaultThread()
+        stateFile = try configuration.dataDirectory.map {
+            try StateFile(directory: $0, fsync: configuration.fsync)
+        }
+        keyringFile = configuration.dataDirectory.map {
+            KeyringFile(directory: $0, fsync: configuration.fsync)
+        }
+        let keys = try Server.loadKeyVault(configuration, keyringFile)
+        vault = keys?.vault
+        var configuration = configuration
+        configuration.node.keyring = vault?.ring
+        configuration.node.gossipEncryption =
+            configuration.gossipEncryption ?? (vault == nil ? .off : .require)
+        configuration.node.address = address
+        configuration.node.respPort = respPort
+        configuration.node.httpPort = httpPort
+        self.configuration = configuration
+        let loadState = try Server.loadState(stateFile, configuration.node, now: now)
+        try stateFile?.write(loadState)
+        writeAheadLog = try configuration.dataDirectory.map {
+            try WriteAheadLog(directory: $0, owner: loadState.id, policy: configuration.fsync)
+        }
+        let searchReports =
+            writeAheadLog == nil ? nil : Mailbox<DiskThread.Report>(capacity: 64, wakeup: wakeup)
+        diskReports = searchReports
+        coldReadReports = Mailbox(capacity: .max, wakeup: wakeup)
+        coldReadThread =
+            writeAheadLog == nil ? nil : try ColdReadThread(reports: coldReadReports)
+        diskThread = try writeAheadLog.map {
+            try DiskThread(directory: $0.directory, reports: searchReports!)
+        }
+        var progress = log
+        // A node that spills loads log files into a quarter of its memory limit. The rest is for
+        // the keys of cold values.
+        let memory = spillLimit.map { $0 / 4 } ?? configuration.node.limits.maxMemory
+        let persisted = try writeAheadLog?.read(memory: memory) {
+            progress.write($0, at: SystemClock.now().wall)
+        }
+        node = Node(
+            configuration: configuration.node, state: loadState,
+            seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
+            persisted: persisted)
+        try openWAL()
+        faultFilter = Server.makeFaultFilter(configuration.node)
+        updateStateFileMetrics()
+        try registerSockets()
+        if let keys { logKeyring(keys.vault.ring, isFromFile: keys.isFromFile) }
+        warnAboutIdentity(isPersistedMember: loadState.topology != nil)
+    }
+
+    /// Loads or creates the node's identity, with a boot epoch above all previous ones. The
+    /// persisted ID is used only if the node has joined a cluster; otherwise the ID is derived from
+    /// the cluster and node names.
+    private static func loadState(
+        _ file: StateFile?, _ configuration: NodeConfiguration, now: EventTime
+    ) throws(DataDirectoryError) -> PersistentState {
+        let started = UInt64(max(1, now.wall.milliseconds))
+        let persisted = try file?.read()
+        if let file, let cluster = persisted?.topology?.cluster, cluster != configuration.cluster {
+            throw DataDirectoryError(
+                description: "\(file.directory) belongs to the cluster '\(cluster)', not"
+                    + " '\(configuration.cluster)'; start with --cluster \(cluster) or with"
+                    + " another directory")
+        }
+        var state =
+            persisted?.topology == nil
+            ? PersistentState(
+                id: .derived(cluster: configuration.cluster, name: configuration.name),
+                bootEpoch: 0) : persisted!
+        state.bootEpoch = max((persisted?.bootEpoch ?? 0) + 1, started)
+        return state
+    }
+
+    private func registerSockets() throws(SocketError) {
+        try poller.add(wakeup.descriptor, token: PollToken.wakeup, interest: .read)
+        try poller.add(datagrams.descriptor, token: PollToken.gossip, interest: .read)
+        try poller.add(listeners.rpc.descriptor, token: PollToken.rpc, interest: .read)
+        if let resp = listeners.resp {
+            try poller.add(resp.descriptor, token: PollToken.resp, interest: .read)
+        }
+        if let http = listeners.http {
+            try poller.add(http.descriptor, token: PollToken.http, interest: .read)
+        }
+    }
+
+    /// Poller tokens of the server's own descriptors. Session IDs, which are also tokens, start
+    /// above them.
+    enum PollToken {
+        static let wakeup: UInt64 = 0
+        static let gossip: UInt64 = 1
+        static let rpc: UInt64 = 2
+        static let resp: UInt64 = 3
+        static let http: UInt64 = 4
+    }
+
+    /// Requests a graceful shutdown and returns immediately. Safe to call from any thread.
+    public func stop() { _ = commands.post(.stop) }
+
+    /// Runs the event loop on a new thread.
+    package func start() -> WorkerThread {
+        WorkerThread(configuration.node.name) { self.loop() }
+    }
+
+    /// Runs the event loop on the calling thread until the node stops.
+    package func loop() {
+        searchThread.start(name: configuration.node.name)
+        indexThread.start(name: configuration.node.name)
+        prefaultThread.start(name: configuration.node.name)
+        diskThread?.start(name: configuration.node.name)
+        coldReadThread?.start(name: configuration.node.name)
+        // Called after starting the workers, which would otherwise inherit the short time slice.
+        grepvine_shorten_time_slice()
+        logEvent(
+            LogEvent(
+                .info, "listening",
+                [
+                    "address": .of(address), "resp": .count(respPort), "http": .count(httpPort),
+                    "id": .of(node.id),
+                ]))
+        if faultFilter != nil { logEvent(LogEvent(.warning, "chaos-enabled")) }
+        raiseDescriptorLimit()
+        while !shouldExit { runIteration() }
+        close()
+    }
+
+    /// Stops accepting connections and announces by gossip that the node is leaving. Requests in
+    /// flight get two seconds to finish.
+    private func beginShutdown() {
+        guard stopDeadline == nil else { return }
+        stopDeadline = now.instant + .seconds(2)
+        watchListeners([])
+        for session in sessions.values { session.isDraining = true }
+        node.handle(.leaving, at: now)
+    }
+
+    private var shouldExit: Bool {
+        guard let stopDeadline else { return false }
+        return stopDeadline <= now.instant || !node.hasRequestsInFlight && !hasRepliesAwaitingSync
+    }
+
+    /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
+    /// output.
+    private func runIteration() {
+        let serverDeadline = min(
+            min(nextPeriodicTasks, nextLinkDeadline),
+            min(nextDiskWork, stopDeadline ?? .distantFuture))
+        let due = min(min(node.nextWake, serverDeadline), faultFilter?.nextDue ?? .distantFuture)
+        let count = (try? poller.wait(timeout: hasWork ? .zero : due - now.instant)) ?? 0
+        now = node.advanceClock(SystemClock.now())
+        iteration += 1
+        if faultFilter != nil { releaseDelayedTraffic() }
+        for index in 0..<count { handleReadiness(poller[index]) }
+        executeReadCommands()
+        if hasWork { resumeQueuedSessions() }
+        if node.nextWake <= now.instant {
+            node.handle(.wake, at: now)
+            lifecycle.update(isReady: node.notReadyReason == nil)
+        }
+        runDiskMaintenance()
+        if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
+        if nextLinkDeadline <= now.instant { connectLinks() }
+        drainEffects()
+        if let page = node.takeUpcomingPage() { prefaultThread.prefault(page) }
+    }
+
+    func handleReadiness(_ readiness: PollEvent) {
+        switch readiness.token {
+        case PollToken.wakeup: drainMailboxes()
+        case PollToken.gossip: receiveDatagrams()
+        case PollToken.rpc: accept(listeners.rpc) { self.rpcSession($0) }
+        case PollToken.resp: accept(listeners.resp!) { self.respSession($0) }
+        case PollToken.http: accept(listeners.http!) { self.httpSession($0) }
+        default:
+            if let session = sessions[readiness.token] { handleReadiness(session, readiness) }
+        }
+    }
+
+    private func drainMailboxes() {
+        wakeup.clear()
+        var batch: [Command] = []
+        commands.drain(into: &batch)
+        for command in batch {
+            switch command {
+            case .stop: beginShutdown()
+            case .resolved(let peer, let address, let found): handleResolved(peer, address, found)
+            case .resolvedSeed(let name, let found):
+                node.handle(.resolved(name, found), at: now)
+            case .seedsChecked(let findings): node.handle(.seedsDiagnosed(findings), at: now)
+            }
+        }
+        var found: [SearchReport] = []
+        searchReports.drain(into: &found)
+        for report in found { node.handle(.searched(report), at: now) }
+        var built: [IndexReport] = []
+        indexReports.drain(into: &built)
+        for report in built { node.handle(.indexed(report), at: now) }
+        handleColdReadsDone()
+    }
+
+    func logEvent(_ event: LogEvent) { log.write(event, at: now.wall) }
+
+    private func close() {
+        searchThread.stop()
+        indexThread.stop()
+        prefaultThread.stop()
+        coldReadThread?.stop()
+        for session in sessions.values { session.connection.close() }
+        sessions = [:]
+        closeWAL()
+        logEvent(LogEvent(.info, "stopped"))
+        lifecycle.end()
+    }
+}

@@ -1,0 +1,49 @@
+public import GrepvineEngine
+public import GrepvineTransport
+
+/// Settings of an embedded server: the node's configuration plus listening ports, persistence and
+/// connection limits.
+public struct GrepvineServerConfiguration: Sendable {
+    /// The node's settings, such as its name, cluster, seeds and memory limit.
+    public var node = NodeConfiguration()
+    /// The host or IP address to listen on. The default is `127.0.0.1`.
+    public var listenHost = "127.0.0.1"
+    /// The port for RPC (TCP) and gossip (UDP). The default is 7946; 0 selects a free port.
+    public var port: UInt16 = 7946
+    /// The port for Redis clients. The default is 7379; 0 selects a free port, and nil disables the
+    /// endpoint.
+    public var respPort: UInt16? = 7379
+    /// The HTTP port. The default is 8379; 0 selects a free port, and nil disables the endpoint.
+    public var httpPort: UInt16? = 8379
+    /// The host that peers and clients use to reach this node. The default, nil, uses `listenHost`.
+    public var advertisedHost: String?
+    /// The directory for the node's identity, write-ahead log and checkpoint. With the default,
+    /// nil, the node keeps everything in memory.
+    public var dataDirectory: String?
+    /// When the write-ahead log is synced to disk. The default is `batch`.
+    public var fsync = NodeSyncPolicy.batch
+    /// The initial gossip encryption keys: at most three, of which the first is used to encrypt.
+    /// They are ignored if the data directory already contains a keyring.
+    public var gossipKeys: [GrepvineSecretKey] = []
+    /// The gossip encryption mode. The default, nil, requires encryption if any keys are configured
+    /// or persisted, and otherwise turns it off.
+    public var gossipEncryption: NodeGossipEncryption?
+    /// The maximum number of client connections over all ports. The default is 10,000. Peer
+    /// connections do not count, so clients cannot partition the cluster.
+    public var maxConnections = 10_000
+    /// How long a client may take to finish sending a command or to read its replies before it is
+    /// disconnected. The default is 30 seconds. Idle connections and transfers of at least 1 KiB/s
+    /// do not time out.
+    public var clientTimeout = Duration.seconds(30)
+    /// Whether the node's name was derived from the host name because none was configured.
+    package var isNamedByHost = false
+
+    /// The memory limit in bytes of a node that spills values to disk; nil if the node does not
+    /// spill.
+    var spillLimit: Int? {
+        dataDirectory == nil || node.limits.eviction != .noeviction ? nil : node.limits.maxMemory
+    }
+
+    /// Creates a configuration with the default settings.
+    public init() {}
+}

@@ -1,0 +1,86 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+import GrepvineTransport
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// Worker thread for blocking disk I/O. It syncs write-ahead log files, writes checkpoints and
+/// deletes the files that a checkpoint makes obsolete.
+final class DiskThread: @unchecked Sendable {
+    // Sendable: all state is immutable except `worker`, which only the node's thread uses.
+    /// A request from the node's thread to the disk thread.
+    enum Job: Sendable {
+        case sync([Int32])
+        /// Syncs the `after` files, then writes the checkpoint, and only then closes and deletes
+        /// the `removing` files.
+        case checkpoint(
+            Checkpoint, after: [Int32], removing: [(serial: UInt64, descriptor: Int32?)])
+    }
+
+    private let directory: String
+    private let jobs: Mailbox<Job>
+    private let reports: Mailbox<Report>
+    private var worker: WorkerThread?
+
+    /// The result of a job, sent back to the node's thread.
+    enum Report: Sendable {
+        case synced(Duration)
+        /// A checkpoint is durable. It covers the metadata records up to this sequence number.
+        case checkpointWritten(metadataSequence: UInt64)
+        case failed(DataDirectoryError)
+    }
+
+    init(directory: String, reports: Mailbox<Report>) throws(SocketError) {
+        self.directory = directory
+        self.reports = reports
+        jobs = Mailbox(capacity: 2, wakeup: try Wakeup())
+    }
+
+    func start(name: String) { worker = WorkerThread("\(name)-disk") { self.run() } }
+
+    /// Queues a job. The caller must wait for its report before posting the next one.
+    func post(_ job: Job) -> Bool { jobs.post(job) }
+
+    /// Finishes the queued jobs and joins the thread.
+    func stop() {
+        jobs.close()
+        worker?.join()
+    }
+
+    private func run() {
+        jobs.serve { batch in
+            for job in batch {
+                do throws(DataDirectoryError) {
+                    _ = reports.post(try perform(job))
+                } catch {
+                    _ = reports.post(.failed(error))
+                }
+            }
+        }
+    }
+
+    private func perform(_ job: Job) throws(DataDirectoryError) -> Report {
+        switch job {
+        case .sync(let files):
+            let start = SystemClock.now().instant
+            for file in files { try WriteAheadLog.sync(file, in: directory) }
+            return .synced(SystemClock.now().instant - start)
+        case .checkpoint(let checkpoint, let files, let obsolete):
+            for file in files { try WriteAheadLog.sync(file, in: directory) }
+            _ = try DurableFile.replaceUsingReserve(
+                directory, WriteAheadLog.checkpointFileName,
+                with: checkpoint.encoded(checksum: WriteAheadLog.checksum),
+                isSynced: true)
+            for (serial, descriptor) in obsolete {
+                if let descriptor { close(descriptor) }
+                unlink("\(directory)/\(SegmentFileFormat.name(serial))")
+            }
+            return .checkpointWritten(metadataSequence: checkpoint.metadataSequence)
+        }
+    }
+}

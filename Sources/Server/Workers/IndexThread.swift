@@ -1,0 +1,54 @@
+import CLinux
+import GrepvineScan
+import GrepvineSearch
+import GrepvineTransport
+
+/// Lowest-priority worker thread that builds the trigram indexes of segments, one at a time. It
+/// communicates with the node's thread through two bounded queues.
+final class IndexThread: @unchecked Sendable {
+    // Sendable: all state is immutable except `worker`, which only the node's thread uses.
+    private let tasks: Mailbox<IndexTask>
+    private let reports: Mailbox<IndexReport>
+    private let directory: String?
+    private var worker: WorkerThread?
+
+    /// Queue capacity. The node requests only one index at a time.
+    static let capacity = 2
+
+    /// - Parameter directory: Where to store indexes as files to save memory; nil keeps them in
+    ///   memory.
+    init(reports: Mailbox<IndexReport>, directory: String?) throws(SocketError) {
+        self.directory = directory
+        self.reports = reports
+        tasks = Mailbox(capacity: Self.capacity, wakeup: try Wakeup())
+    }
+
+    func start(name: String) { worker = WorkerThread("\(name)-index") { self.run() } }
+
+    /// Queues a task. Returns false if the queue is full.
+    func index(_ task: IndexTask) -> Bool { tasks.post(task) }
+
+    /// Cancels the index build in progress and joins the thread.
+    func stop() {
+        tasks.close()
+        worker?.join()
+    }
+
+    private func run() {
+        grepvine_lower_thread_priority(39)
+        // Reused by consecutive builds and released when the thread is idle.
+        var workspace: IndexBuildBuffers?
+        func releaseBuffers() {
+            guard workspace != nil else { return }
+            workspace = nil
+            grepvine_trim_heap()
+        }
+        tasks.serve(idle: releaseBuffers) { batch in
+            for task in batch where !tasks.hasClosed {
+                let buffers = workspace ?? IndexBuildBuffers()
+                workspace = buffers
+                _ = reports.post(task.run(in: buffers, directory: directory) { tasks.hasClosed })
+            }
+        }
+    }
+}

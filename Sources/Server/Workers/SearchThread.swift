@@ -1,0 +1,121 @@
+import CLinux
+import Glibc
+import GrepvineDistCore
+import GrepvineScan
+import GrepvineTransport
+
+/// Worker thread that runs a node's grep searches, one batch at a time, on immutable snapshots. It
+/// communicates with the node's thread through two bounded queues.
+final class SearchThread: @unchecked Sendable {
+    // Sendable: only the worker uses `scheduler` and `lastYield`; other mutable state is shared
+    // through mailboxes or guarded by `lock`.
+    /// A request to start a search or to produce its next batch.
+    private enum Command: Sendable {
+        case open(SearchTask)
+        case next(UInt64)
+    }
+
+    private let commands: Mailbox<Command>
+    private let reports: Mailbox<SearchReport>
+    private let lock = Lock()
+    /// Guarded by `lock`.
+    private var cancelledIDs: Set<UInt64> = []
+    private var isStopping = false
+    private var scheduler = SearchScheduler()
+    private var worker: WorkerThread?
+    private var lastYield = SystemClock.instant()
+
+    /// How long the thread runs before it yields the CPU. Without yielding, the kernel may keep the
+    /// node's thread waiting until the next scheduler tick, milliseconds after it wakes.
+    private static let yieldInterval = Duration.microseconds(50)
+
+    init(reports: Mailbox<SearchReport>, capacity: Int) throws(SocketError) {
+        self.reports = reports
+        commands = Mailbox(capacity: capacity * 4, wakeup: try Wakeup())
+    }
+
+    func start(name: String) { worker = WorkerThread("\(name)-search") { self.run() } }
+
+    /// Queues a new search. Returns false if the queue is full.
+    func open(_ task: SearchTask) -> Bool { commands.post(.open(task)) }
+
+    func next(_ id: UInt64) -> Bool { commands.post(.next(id)) }
+
+    /// Cancels a search, even in the middle of a batch.
+    func cancel(_ id: UInt64) {
+        lock.lock()
+        cancelledIDs.insert(id)
+        lock.unlock()
+        commands.wakeup.signal()
+    }
+
+    func stop() {
+        lock.lock()
+        isStopping = true
+        lock.unlock()
+        commands.close()
+        worker?.join()
+    }
+
+    private func run() {
+        // A third of the node thread's scheduling weight gives requests priority without starving
+        // searches. The time slice is short because yielding forfeits the rest of it.
+        grepvine_lower_thread_priority(5)
+        grepvine_shorten_time_slice()
+        guard let poller = try? Poller(capacity: 1),
+            (try? poller.add(commands.wakeup.descriptor, token: 0, interest: .read)) != nil
+        else { return }
+        var batch: [Command] = []
+        while !mustStop {
+            _ = try? poller.wait(timeout: scheduler.hasWork ? .zero : .seconds(1))
+            commands.wakeup.clear()
+            // Take the cancellations before the commands, so that each cancelled search has been
+            // opened by the time it is cancelled.
+            let cancelled = takeCancelled()
+            commands.drain(into: &batch)
+            for command in batch { perform(command) }
+            batch.removeAll(keepingCapacity: true)
+            for id in cancelled {
+                if let report = scheduler.cancel(id) { _ = reports.post(report) }
+            }
+            let produced = scheduler.advance(clock: clock, isCancelled: isCancelled)
+            for report in produced { _ = reports.post(report) }
+        }
+    }
+
+    private func perform(_ command: Command) {
+        switch command {
+        case .open(let task): scheduler.submit(task, now: SystemClock.instant())
+        case .next(let id): scheduler.requestBatch(id)
+        }
+    }
+
+    /// Returns the current time. Searches call this frequently, so it is also where the thread
+    /// yields the CPU.
+    private func clock() -> Instant {
+        let now = SystemClock.instant()
+        guard now - lastYield > Self.yieldInterval else { return now }
+        sched_yield()
+        lastYield = SystemClock.instant()
+        return lastYield
+    }
+
+    private var mustStop: Bool {
+        lock.lock()
+        defer { lock.unlock() }
+        return isStopping
+    }
+
+    private func isCancelled(_ id: UInt64) -> Bool {
+        lock.lock()
+        defer { lock.unlock() }
+        return isStopping || cancelledIDs.contains(id)
+    }
+
+    private func takeCancelled() -> Set<UInt64> {
+        lock.lock()
+        defer { lock.unlock() }
+        defer { cancelledIDs.removeAll() }
+        return cancelledIDs
+    }
+}

@@ -1,0 +1,124 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// Measures the bytes that anti-entropy sends between two replicas to find and repair their
+/// differences, by Merkle tree comparison (A1) and set reconciliation (A2).
+package final class ReconciliationExperiment {
+    /// The cost of repairing a given number of differences.
+    package struct Row: Sendable {
+        package let differences: Int
+        /// Number of reconciliation exchanges, each covering several partitions.
+        package let exchanges: Int
+        /// Bytes of Merkle tree hashes. `sketchBytes` counts the sketches and lists of partition
+        /// contents.
+        package let digestBytes: Int
+        package let sketchBytes: Int
+        package let recordBytes: Int
+        /// Time from the last differing write until the replicas were in sync.
+        package let time: Duration
+        /// Whether the replicas converged.
+        package let isComplete: Bool
+    }
+
+    private let simulator: Simulator
+    private var random: SeededGenerator
+    private var written = 0
+
+    /// Creates two replicas that hold the same `entries` records.
+    package init(entries: Int, seed: UInt64) {
+        simulator = Simulator(.scripted(nodes: 2), options: SimulationOptions())
+        random = SeededGenerator(seed: seed)
+        for machine in simulator.machines { simulator.start(machine.index) }
+        advance(.seconds(3))
+        for _ in 0..<entries {
+            let body = nextWrite()
+            for machine in 0..<2 { write(body, at: machine) }
+        }
+        _ = runUntilInSync()
+    }
+
+    /// Writes each of `differences` new records to one random replica, and measures anti-entropy
+    /// until both are in sync. The records stay, so the data set grows with each row.
+    package func row(differences: Int) -> Row {
+        let before = total()
+        for _ in 0..<differences { write(nextWrite(), at: Int.random(in: 0..<2, using: &random)) }
+        let (isComplete, time) = runUntilInSync()
+        let after = total()
+        return Row(
+            differences: differences, exchanges: after.exchanges - before.exchanges,
+            digestBytes: after.compared - before.compared,
+            sketchBytes: after.sketched - before.sketched,
+            recordBytes: after.records - before.records,
+            time: time, isComplete: isComplete)
+    }
+
+    private func advance(_ time: Duration) {
+        simulator.run(until: simulator.now + time.wholeNanoseconds)
+    }
+
+    /// Returns the body of a write frame for a new record.
+    private func nextWrite() -> [UInt8] {
+        written += 1
+        let clock = HybridClock(simulator.wall)
+        let record = Record(
+            key: Key("entry:\(written)"), version: Version(clock: clock, origin: UInt64(written)),
+            value: Array("value \(random.next())".utf8))
+        return WriteMessage().encoded(with: record.encoded())
+    }
+
+    /// Delivers a write to one replica from an unknown coordinator, so that the reply is discarded.
+    private func write(_ body: [UInt8], at machine: Int) {
+        let header = FrameHeader(kind: FrameKind.write.rawValue, requestID: 1)
+        simulator.drive(machine) { node, now in
+            body.withUnsafeBytes {
+                node.handle(.frame(header, body: $0, from: NodeID(high: 9, low: 9)), at: now)
+            }
+        }
+    }
+
+    /// Runs until the replicas are in sync, for at most ten virtual minutes. Returns whether they
+    /// converged and the elapsed time.
+    private func runUntilInSync() -> (Bool, Duration) {
+        for step in 0...12_000 {
+            if simulator.replicaDivergence() == nil { return (true, .milliseconds(50 * step)) }
+            advance(.milliseconds(50))
+        }
+        return (false, .seconds(600))
+    }
+
+    /// Anti-entropy counters summed over both replicas.
+    private struct Total {
+        var exchanges = 0
+        var compared = 0
+        var sketched = 0
+        var records = 0
+    }
+
+    private func total() -> Total {
+        simulator.machines.compactMap(\.process).reduce(into: Total()) { sum, process in
+            let repair = process.node.metrics.antiEntropy
+            sum.exchanges += Int(repair.exchanges)
+            sum.compared += Int(repair.comparedBytes)
+            sum.sketched += Int(repair.sketchedBytes)
+            sum.records += Int(repair.sentBytes)
+        }
+    }
+
+    package static func table(_ rows: [Row]) -> String {
+        let header = [
+            "differences", "exchanges", "digest bytes", "sketch bytes", "both", "per difference",
+            "record bytes", "seconds",
+        ]
+        return TextTable.text(
+            [header]
+                + rows.map { row in
+                    let both = row.digestBytes + row.sketchBytes
+                    return [
+                        "\(row.differences)", "\(row.exchanges)", "\(row.digestBytes)",
+                        "\(row.sketchBytes)", "\(both)", "\(both / max(1, row.differences))",
+                        "\(row.recordBytes)", row.isComplete ? row.time.cell : "never",
+                    ]
+                })
+    }
+}

@@ -1,0 +1,213 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+
+/// Checks invariants of the cluster's internal state, and the results of greps.
+extension Simulator {
+    /// Checks that every ack of a write is backed by an owner (W1). When the reply is sent, each
+    /// acknowledging owner must hold that version or a newer one, unless it has crashed since the
+    /// call was invoked.
+    func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: ClientCall, _ number: Int) {
+        guard receipt.version > .zero,
+            let topology = machines[call.machine].process?.node.topology
+        else { return }
+        let partition = Partition(of: key)
+        var possible = 0
+        for owner in topology.owners(of: partition) {
+            guard let machine = machine(of: owner) else { continue }
+            let hasCrashed = checker.crashCount(of: machine.index) > call.crashCounts[machine.index]
+            if hasCrashed || holds(receipt.version, of: key, machine) { possible += 1 }
+        }
+        if possible < receipt.acks {
+            violations.append(
+                "call \(number) on \(key): \(receipt.acks) acks, but at most \(possible)"
+                    + " owners hold \(receipt.version) (W1)")
+        }
+    }
+
+    private func machine(of id: NodeID) -> SimulatedMachine? {
+        machines.first { $0.process?.node.id == id || $0.id == id || $0.persistedState?.id == id }
+    }
+
+    private func holds(_ version: Version, of key: Key, _ machine: SimulatedMachine) -> Bool {
+        guard let process = machine.process else { return false }
+        return key.bytes.withUnsafeBytes { bytes in
+            let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))
+            let record = process.node.store.find(bytes, hash)
+            if let record, record.version >= version { return true }
+            // The record may since have been evicted, or deleted and purged below the stable purge
+            // horizon.
+            let limit = process.node.store.evictionLimit(of: bytes, Partition(of: key))
+            if let limit, limit >= version.clock { return true }
+            return record == nil
+                && process.node.stablePoint(of: Partition(of: key)) >= version.clock
+        }
+    }
+
+    /// Returns the reason why the cluster is not yet quiescent and converged, or nil if it is.
+    func quiescenceBlocker() -> String? {
+        for machine in machines {
+            guard let process = machine.process else { return "n\(machine.index) is down" }
+            if let reason = quiescenceBlocker(of: process.node) {
+                return "n\(machine.index) \(reason)"
+            }
+        }
+        if let call = calls.firstIndex(where: { !$0.isOver }) {
+            return "call \(call) is still in flight"
+        }
+        return replicaDivergence()
+    }
+
+    private func quiescenceBlocker(of node: borrowing Node) -> String? {
+        guard let topology = node.topology else { return "has not joined a cluster" }
+        if topology.digest != machines[0].process?.node.topology?.digest {
+            return "has a different topology from n0"
+        }
+        if node.replica.recoveringCount > 0 {
+            return "is recovering \(node.replica.recoveringCount) partitions"
+        }
+        for status in node.members() where status.liveness != .alive {
+            return "considers \(status.name) \(status.liveness.rawValue)"
+        }
+        if node.members().count != machines.count { return "sees \(node.members().count) members" }
+        let tombstones = node.store.statistics.tombstones
+        if tombstones > 0 { return "holds \(tombstones) tombstones" }
+        if node.pendingWork != PendingWork() { return "has pending \(node.pendingWork)" }
+        let full = node.peers.all.filter { !$0.outbox.isEmpty }
+        return full.isEmpty ? nil : "has unsent frames for \(full[0].name)"
+    }
+
+    /// Number of values that the running processes have spilled to disk.
+    var spills: Int {
+        machines.reduce(0) { sum, machine in
+            sum + Int(machine.process?.node.store.statistics.evictions.spilled ?? 0)
+        }
+    }
+
+    /// Number of values that the running processes have evicted.
+    var evictions: Int {
+        machines.reduce(0) { sum, machine in
+            sum + Int(machine.process?.node.store.statistics.evictions.total ?? 0)
+        }
+    }
+
+    /// Describes the first partition whose replicas differ, or returns nil if all replicas are in
+    /// sync.
+    func replicaDivergence() -> String? {
+        guard let topology = machines[0].process?.node.topology else { return nil }
+        for partition in Partition.all {
+            let owners = topology.owners(of: partition).compactMap { machine(of: $0)?.process }
+            let digest = owners[0].node.store.digest(of: partition)
+            for owner in owners.dropFirst() {
+                if owner.node.store.digest(of: partition) != digest {
+                    return "partition \(partition) differs between"
+                        + " \(owners[0].node.configuration.name) and"
+                        + " \(owner.node.configuration.name)"
+                }
+                guard digest != .empty else { continue }
+                if contents(of: partition, owner) != contents(of: partition, owners[0]) {
+                    return "partition \(partition) has equal digests but different records"
+                }
+            }
+        }
+        return nil
+    }
+
+    /// Returns a partition's records sorted by key, with expired values converted to tombstones.
+    private func contents(of partition: Partition, _ process: SimulatedProcess) -> [Record] {
+        var records: [Record] = []
+        _ = process.node.store.scan(in: partition) { view in
+            var record = view.record
+            if record.isExpired(at: wall + .seconds(1)) {
+                record = .tombstone(record.key, record.version)
+            }
+            record.expiry = record.kind == .tombstone ? nil : record.expiry
+            records.append(record)
+            return true
+        }
+        return records.sorted { $0.key < $1.key }
+    }
+
+    /// Reads every key at QUORUM after the faults have ended, checks that a grep on each node
+    /// agrees with those reads, and runs the final history checks.
+    func runFinalReads() {
+        isFinalPhase = true
+        for (index, key) in workload.keys.enumerated() {
+            let machine = machines[(index + Int(plan.seed % 7)) % machines.count]
+            call(.init(.get, key, .quorum), of: index % clients.count, at: machine)
+        }
+        run(until: now + 3_000_000_000)
+        for key in workload.keys where finalEntries[key] == nil {
+            violations.append("\(key) cannot be read after the faults")
+        }
+        for machine in machines {
+            grep(workload.query(&random), of: machine.index % clients.count, at: machine)
+        }
+        run(until: now + 5_000_000_000)
+        for number in calls.indices where !calls[number].isOver {
+            violations.append("call \(number) got no reply after the faults")
+        }
+        checker.checkLinearizability()
+        checkLedger()
+    }
+
+    func checkFinalGrep(_ grep: ClientCall.Grep, _ summary: GrepSummary) {
+        let name = "grep for \(grep.query.pattern)"
+        if !summary.isComplete { violations.append("\(name) is incomplete after the faults") }
+        let pattern = Array(grep.query.pattern.utf8)
+        let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
+        for key in workload.keys {
+            let entry = finalEntries[key] ?? nil
+            // Skip values with an expiry, which may expire between the read and the grep.
+            if entry?.expiry != nil { continue }
+            let lines = (entry?.value ?? []).split(separator: 10).count {
+                Self.holds($0, pattern)
+            }
+            if hits[key]?.matchingLines ?? 0 != lines {
+                violations.append(
+                    "\(name) found \(hits[key]?.matchingLines ?? 0) lines in \(key),"
+                        + " expected \(lines) (G1)")
+            } else if let hit = hits[key], hit.version != entry?.version {
+                violations.append("\(name) found a stale version of \(key)")
+            }
+        }
+    }
+
+    /// Naive substring search, which is many times faster than the generic `contains`.
+    private static func holds(_ line: ArraySlice<UInt8>, _ pattern: [UInt8]) -> Bool {
+        line.withUnsafeBufferPointer { line in
+            guard line.count >= pattern.count else { return false }
+            return (0...line.count - pattern.count).contains { start in
+                pattern.indices.allSatisfy { line[start + $0] == pattern[$0] }
+            }
+        }
+    }
+
+    /// Checks a complete grep as a read of each key for which it passed a minimum version.
+    func checkReads(_ grep: ClientCall.Grep, _ summary: GrepSummary) {
+        guard summary.isComplete else { return }
+        let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
+        for (key, read) in grep.reads.sorted(by: { $0.key < $1.key }) {
+            let entry = hits[key].map { hit in
+                Entry(
+                    value: hit.lines.flatMap { $0.text + ($0.hasLineFeed ? [10] : []) },
+                    contentType: .text, version: hit.version, expiry: nil, mayBeStale: true)
+            }
+            checker.checkRead(read, found: entry, at: wall)
+        }
+        checkedGreps += grep.reads.isEmpty ? 0 : 1
+    }
+
+    /// Checks that each hit comes from a value that a client wrote. Hits may be stale while faults
+    /// are active.
+    func checkOrigin(of hits: [DocumentHit], _ call: Int) {
+        for hit in hits where !LedgerWorkload.owns(hit.key) {
+            for line in hit.lines where line.number == 1 {
+                if !checker.wasWritten(line.text, of: hit.key) {
+                    violations.append(
+                        "grep \(call): found a value that was never written to \(hit.key)")
+                }
+            }
+        }
+    }
+}

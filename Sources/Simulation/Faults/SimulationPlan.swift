@@ -1,0 +1,187 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineGossip
+
+/// The parameters of one simulation run, all derived from its seed. Each run enables a random
+/// subset of the faults at random rates (swarm testing), because a run with all faults rarely makes
+/// enough progress to expose bugs.
+package struct SimulationPlan: Sendable {
+    /// A kind of injected fault.
+    package enum Fault: String, CaseIterable, Sendable {
+        /// The nodes are split into two groups that cannot communicate.
+        case partition
+        /// Some links drop all messages in one direction.
+        case oneWay = "one-way"
+        /// Messages are dropped, duplicated and reordered.
+        case lossy
+        /// Messages are delayed and reordered.
+        case slow
+        /// A process is killed, loses its in-memory state and restarts.
+        case crash
+        /// A process is paused and later resumed.
+        case pause
+        /// A wall clock jumps or drifts.
+        case clock
+        /// A connection is reset.
+        case reset
+    }
+
+    /// How often one kind of fault is injected and how long it lasts.
+    package struct FaultSchedule: Hashable, Sendable {
+        package let fault: Fault
+        /// Mean time between the end of one fault and the start of the next.
+        package let interval: Duration
+        /// Maximum duration of one fault.
+        package let maxDuration: Duration
+    }
+
+    package private(set) var seed: UInt64
+    /// Whether gossip is encrypted, as it is in one run in three.
+    package private(set) var isEncrypted: Bool
+    /// A small memory limit for hints in bytes, combined with a short hint lifetime. Set in one run
+    /// in four.
+    package private(set) var hintMemory: Int?
+    /// A small memory limit in bytes that forces eviction. Set in one run in four. Values are then
+    /// large, and keys share so few partitions that evictions are tracked per partition instead of
+    /// per key.
+    package private(set) var evictingMemory: Int?
+    /// A small memory limit in bytes that forces values to spill to disk. Set in one run in twelve.
+    /// Values are then large.
+    package private(set) var spillingMemory: Int?
+    /// Bytes of tombstones above which tombstone GC proceeds without unreachable owners (T5). Set
+    /// to 0 in one run in three.
+    package private(set) var maxTombstoneBytes: Int?
+    /// Documents per search batch. In half of the runs it is so small that a grep needs many
+    /// batches.
+    package private(set) var searchBatch: Int
+    package private(set) var nodes: Int
+    package let replicas = 3
+    /// Whether each node persists its ID and topology.
+    package private(set) var disks: [Bool]
+    package private(set) var skews: [Duration]
+    /// Whether clock skew is so large (up to 10 s) that nodes reject each other's timestamps (V3).
+    package private(set) var hasLargeClockSkew: Bool
+    package private(set) var clients: Int
+    /// Whether nodes have a write-ahead log, as in one run in four. Such runs also crash all
+    /// machines at once. With `isSynced`, records survive power failures too.
+    package private(set) var isPersistent: Bool
+    package private(set) var isSynced: Bool
+    /// Whether extra clients run the transaction, queue and lease workloads, as in one run in six.
+    package private(set) var hasLedger: Bool
+    package private(set) var hotKeys: Int
+    package private(set) var coldKeys: Int
+    /// Maximum pause between two operations of a client.
+    package private(set) var maxThinkTime: Duration
+    package private(set) var faultSchedules: [FaultSchedule]
+    /// Whether faults start before the cluster has formed.
+    package private(set) var formsUnderFaults: Bool
+    package private(set) var faultPhaseDuration: Duration
+    package private(set) var operationTimeout: Duration
+    package private(set) var retry: Duration
+
+    package init(seed: UInt64) {
+        var random = SeededGenerator(seed: seed)
+        isEncrypted = seed % 3 == 1
+        hasLedger = seed % 6 == 0
+        // These options use arithmetic on the seed instead of the generator, so that regression
+        // seeds keep their meaning.
+        isPersistent = [0, 7, 10].contains(seed % 12)
+        isSynced = seed % 24 < 12
+        hintMemory = seed % 4 == 2 ? 4096 : nil
+        evictingMemory = seed % 4 == 3 ? 512 << 10 : nil
+        spillingMemory = seed % 12 == 10 ? 256 << 10 : nil
+        maxTombstoneBytes = seed / 4 % 3 == 1 ? 0 : nil
+        searchBatch = seed % 8 < 4 ? 1 + Int(seed / 8 % 3) : 256
+        self.seed = random.next()
+        // Some seeds test clusters of one or two nodes.
+        nodes = [5: 1, 13: 2][seed % 16] ?? Int.random(in: 3...7, using: &random)
+        disks = (0..<nodes).map { _ in Bool.random(using: &random) }
+        if isPersistent { disks = disks.map { _ in true } }
+        hasLargeClockSkew = Int.random(in: 0..<5, using: &random) == 0
+        let maxSkew: Int64 = hasLargeClockSkew ? 10_000 : 400
+        skews = (0..<nodes).map { _ in
+            .milliseconds(Int64.random(in: -maxSkew...maxSkew, using: &random))
+        }
+        clients = Int.random(in: 3...7, using: &random)
+        hotKeys = Int.random(in: 1...4, using: &random)
+        coldKeys = Int.random(in: 8...48, using: &random)
+        maxThinkTime = .milliseconds([5, 20, 60].randomElement(using: &random) ?? 20)
+        faultSchedules = Self.faultSchedules(&random)
+        formsUnderFaults = Int.random(in: 0..<4, using: &random) == 0
+        faultPhaseDuration = .milliseconds(Int64.random(in: 5_000...12_000, using: &random))
+        operationTimeout = .milliseconds(Int64.random(in: 800...2_500, using: &random))
+        retry = .milliseconds(Int64.random(in: 60...400, using: &random))
+    }
+
+    /// Returns a plan without random faults, for tests that script their own.
+    package static func scripted(
+        nodes: Int, hintMemory: Int? = nil, evictingMemory: Int? = nil
+    ) -> SimulationPlan {
+        var plan = SimulationPlan(seed: 1)
+        plan.nodes = nodes
+        plan.disks = Array(repeating: false, count: nodes)
+        plan.skews = Array(repeating: .zero, count: nodes)
+        plan.hasLargeClockSkew = false
+        plan.isEncrypted = false
+        (plan.hasLedger, plan.isPersistent) = (false, false)
+        plan.hintMemory = hintMemory
+        plan.evictingMemory = evictingMemory
+        plan.spillingMemory = nil
+        plan.faultSchedules = []
+        plan.operationTimeout = .seconds(4)
+        plan.retry = .milliseconds(100)
+        return plan
+    }
+
+    private static func faultSchedules(_ random: inout SeededGenerator) -> [FaultSchedule] {
+        let chosen = Fault.allCases.shuffled(using: &random).prefix(
+            Int.random(in: 1...5, using: &random))
+        return chosen.sorted { $0.rawValue < $1.rawValue }.map { fault in
+            FaultSchedule(
+                fault: fault,
+                interval: .milliseconds(Int64.random(in: 200...3_000, using: &random)),
+                maxDuration: .milliseconds(Int64.random(in: 100...4_000, using: &random)))
+        }
+    }
+
+    /// Returns a node's configuration. Gossip and anti-entropy intervals are short, so that a few
+    /// virtual seconds contain many rounds.
+    func configuration(of node: Int, addresses: [Address]) -> NodeConfiguration {
+        var configuration = NodeConfiguration()
+        configuration.cluster = "simulated"
+        configuration.name = "n\(node)"
+        configuration.address = addresses[node]
+        // The first two nodes are the seeds of all nodes.
+        configuration.seeds = Array(addresses.prefix(2))
+        configuration.expectedNodes = nodes
+        configuration.replicas = replicas
+        configuration.host = "h\(node)"
+        configuration.gossip = .local
+        configuration.timeouts.operation = operationTimeout
+        configuration.timeouts.retry = retry
+        if let hintMemory {
+            configuration.hints.memory = hintMemory
+            configuration.hints.memoryPerNode = hintMemory / 2
+            configuration.hints.maxAge = .seconds(2)
+        }
+        if let evictingMemory {
+            configuration.limits.maxMemory = evictingMemory
+            configuration.limits.eviction = .s3fifo
+            configuration.limits.evictionHistorySize = 1
+        }
+        if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
+        configuration.limits.searchBatchSize = searchBatch
+        // Chunks hold only a few elements, so that most of the workload's lists are chunked.
+        configuration.limits.chunkSize = 64
+        configuration.repair.interval = .seconds(1)
+        configuration.repair.gracePeriod = .milliseconds(200)
+        configuration.repair.scrubInterval = .seconds(10)
+        configuration.repair.purgeInterval = .milliseconds(500)
+        configuration.repair.purgeMargin = .milliseconds(300)
+        configuration.repair.maxTombstoneBytes = maxTombstoneBytes
+        configuration.timeouts.grep = .seconds(3)
+        configuration.timeouts.idleStream = .seconds(4)
+        configuration.timeouts.grepHedge = .milliseconds(250)
+        return configuration
+    }
+}

@@ -1,0 +1,208 @@
+import GrepvineDistCore
+
+/// The current state of one fault schedule during a run.
+struct FaultScheduleState {
+    let schedule: SimulationPlan.FaultSchedule
+    /// The action that heals the active fault; nil between faults.
+    var healAction: HealAction?
+
+    /// The action that ends an injected fault.
+    enum HealAction {
+        case unblock([(source: Int, target: Int)])
+        case restoreNetwork
+        case start(Int)
+        case resume(Int)
+        case setClock(Int)
+        case nothing
+    }
+}
+
+/// Injects and heals faults, like a Jepsen nemesis.
+extension Simulator {
+    func beginFaults() {
+        faults = plan.faultSchedules.map { FaultScheduleState(schedule: $0) }
+        for index in faults.indices {
+            scheduleFault(index, within: faults[index].schedule.interval)
+        }
+        guard plan.isPersistent else { return }
+        for _ in 0..<2 {
+            let time = Int64.random(
+                in: 0...plan.faultPhaseDuration.wholeNanoseconds, using: &random)
+            queue.add(.blackout, at: now + time)
+        }
+    }
+
+    private func scheduleFault(_ index: Int, within maxDelay: Duration) {
+        let wait = Int64.random(
+            in: 1_000_000...max(2_000_000, maxDelay.wholeNanoseconds), using: &random)
+        queue.add(.fault(index), at: now + wait)
+    }
+
+    /// Heals the schedule's active fault, or injects the next one if none is active.
+    func toggleFault(_ index: Int) {
+        guard areFaultsEnabled else { return }
+        let schedule = faults[index].schedule
+        if let healAction = faults[index].healAction {
+            faults[index].healAction = nil
+            apply(healAction)
+            scheduleFault(index, within: schedule.interval * 2)
+        } else if let healAction = inject(schedule.fault) {
+            faultCounts[schedule.fault, default: 0] += 1
+            faults[index].healAction = healAction
+            scheduleFault(index, within: schedule.maxDuration)
+        } else {
+            scheduleFault(index, within: schedule.interval)
+        }
+    }
+
+    /// Injects a fault and returns the action that heals it, or nil if the fault cannot be injected
+    /// now.
+    private func inject(_ fault: SimulationPlan.Fault) -> FaultScheduleState.HealAction? {
+        switch fault {
+        case .partition: partition()
+        case .oneWay: blockOneWay()
+        case .lossy:
+            degradeNetwork { conditions, random in
+                conditions.loss = Double.random(in: 0...0.3, using: &random)
+                conditions.duplication = Double.random(in: 0...0.1, using: &random)
+                conditions.reordering = Double.random(in: 0...0.2, using: &random)
+            }
+        case .slow:
+            degradeNetwork { conditions, random in
+                conditions.longDelayProbability = Double.random(in: 0...0.3, using: &random)
+                conditions.reordering = Double.random(in: 0...0.3, using: &random)
+                conditions.longDelay = .milliseconds(Int64.random(in: 20...2_000, using: &random))
+            }
+        case .crash: crashOne()
+        case .pause: pauseOne()
+        case .clock: stepClock()
+        case .reset: resetOne()
+        }
+    }
+
+    private func partition() -> FaultScheduleState.HealAction? {
+        guard machines.count > 1 else { return nil }
+        let shuffled = machines.indices.shuffled(using: &random)
+        let size = Int.random(in: 1..<machines.count, using: &random)
+        var links: [(source: Int, target: Int)] = []
+        for left in shuffled[..<size] {
+            for right in shuffled[size...] { links += [(left, right), (right, left)] }
+        }
+        log { "partition: \(shuffled[..<size].sorted()) | \(shuffled[size...].sorted())" }
+        return block(links)
+    }
+
+    private func blockOneWay() -> FaultScheduleState.HealAction? {
+        var links: [(source: Int, target: Int)] = []
+        for _ in 0..<Int.random(in: 1...machines.count, using: &random) {
+            let source = Int.random(in: 0..<machines.count, using: &random)
+            let target = Int.random(in: 0..<machines.count, using: &random)
+            if source != target { links.append((source, target)) }
+        }
+        log { "one-way: \(links.map { "\($0.source)→\($0.target)" })" }
+        return links.isEmpty ? nil : block(links)
+    }
+
+    private func block(_ links: [(source: Int, target: Int)]) -> FaultScheduleState.HealAction {
+        for link in links { network.block(from: link.source, to: link.target) }
+        return .unblock(links)
+    }
+
+    private func degradeNetwork(
+        _ change: (inout SimulatedNetwork.Conditions, inout SeededGenerator) -> Void
+    ) -> FaultScheduleState.HealAction? {
+        change(&network.conditions, &random)
+        log { "network: \(network.conditions)" }
+        return .restoreNetwork
+    }
+
+    /// Crashes a random node, but only while all other nodes are up and recovered. A QUORUM write
+    /// is stored on W = 2 of RF = 3 owners, possibly only in memory, so it survives the loss of W −
+    /// 1 = 1 of them at a time. A second crash before the first node has recovered (R5) could
+    /// destroy the only remaining copy.
+    private func crashOne() -> FaultScheduleState.HealAction? {
+        let victim = Int.random(in: 0..<machines.count, using: &random)
+        guard machines.count > 1, machines[victim].process != nil,
+            machines.allSatisfy({ $0.index == victim || $0.isRecovered })
+        else { return nil }
+        crash(victim)
+        if plan.isPersistent { machines[victim].wal?.losePower(&random) }
+        return .start(victim)
+    }
+
+    private func pauseOne() -> FaultScheduleState.HealAction? {
+        let victim = Int.random(in: 0..<machines.count, using: &random)
+        guard machines[victim].process != nil, !machines[victim].isPaused else { return nil }
+        machines[victim].isPaused = true
+        log { "pause n\(victim)" }
+        return .resume(victim)
+    }
+
+    private func stepClock() -> FaultScheduleState.HealAction? {
+        let victim = Int.random(in: 0..<machines.count, using: &random)
+        if !plan.hasLargeClockSkew, machines.count > 2, Bool.random(using: &random) {
+            return corruptClock(machines[victim])
+        }
+        let maxSkew: Int64 = plan.hasLargeClockSkew ? 10_000 : 400
+        let ahead = Duration.milliseconds(Int64.random(in: -maxSkew...maxSkew, using: &random))
+        machines[victim].setClock(ahead: ahead)
+        log { "clock of n\(victim) is \(ahead) ahead" }
+        return .nothing
+    }
+
+    /// Makes one clock drift, or offsets it by up to three days, until the fault is healed.
+    private func corruptClock(_ machine: SimulatedMachine) -> FaultScheduleState.HealAction {
+        let sign: Int64 = Bool.random(using: &random) ? 1 : -1
+        if Int.random(in: 0..<4, using: &random) == 0 {
+            machine.drift = (Double.random(in: -0.5...1, using: &random), now)
+            log { "clock of n\(machine.index) drifts by \(machine.drift.rate) s per second" }
+        } else {
+            let hours = [0, 1, 2, 24, 72].randomElement(using: &random) ?? 0
+            let rest = Int64.random(in: 1...60, using: &random)
+            machine.setClock(ahead: .seconds(sign * (Int64(hours) * 3600 + rest)))
+            log { "clock of n\(machine.index) is \(machine.skew) ahead" }
+        }
+        return .setClock(machine.index)
+    }
+
+    private func resetOne() -> FaultScheduleState.HealAction? {
+        let open = machines.compactMap(\.process).flatMap { process in
+            process.links.sorted { $0.key < $1.key }.compactMap(\.value.connection)
+        }
+        guard let connection = open.randomElement(using: &random) else { return nil }
+        log { "reset of \(connection.caller.machine)→\(connection.callee.machine)" }
+        sever(connection)
+        return .nothing
+    }
+
+    private func apply(_ healAction: FaultScheduleState.HealAction) {
+        switch healAction {
+        case .unblock(let links):
+            log { "unblock: \(links.map { "\($0.source)→\($0.target)" })" }
+            for link in links { network.unblock(from: link.source, to: link.target) }
+        case .restoreNetwork:
+            log { "network restored" }
+            network.conditions = SimulatedNetwork.Conditions()
+        case .start(let machine): if machines[machine].process == nil { start(machine) }
+        case .resume(let machine): resume(machine)
+        case .setClock(let machine):
+            log { "clock of n\(machine) is corrected" }
+            machines[machine].setClock(ahead: .zero)
+        case .nothing: break
+        }
+    }
+
+    /// Ends fault injection: heals the network, corrects the clocks to within 50 ms, and resumes or
+    /// restarts all nodes.
+    func endFaults() {
+        log { "faults end" }
+        areFaultsEnabled = false
+        network.heal()
+        for index in faults.indices { faults[index].healAction = nil }
+        for machine in machines {
+            machine.setClock(ahead: .milliseconds(Int64.random(in: -50...50, using: &random)))
+            if machine.isPaused { resume(machine.index) }
+            if machine.process == nil { start(machine.index) }
+        }
+    }
+}

@@ -1,0 +1,162 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineScan
+import GrepvineTransport
+
+/// A simulated host. It holds the state that survives a crash of its node: network address, clock
+/// and disk.
+final class SimulatedMachine {
+    let index: Int
+    var configuration: NodeConfiguration
+    /// The node ID to use without persisted state. It is the same after every restart (S1).
+    let id: NodeID
+    let hasDisk: Bool
+    var persistedState: PersistentState?
+    /// The disk with the node's write-ahead log; nil if records are kept only in memory.
+    var wal: SimulatedDisk?
+    /// Offset of the wall clock from true time, excluding drift.
+    var skew: Duration
+    /// Clock drift in seconds gained per second, and the time in nanoseconds at which it started.
+    var drift: (rate: Double, since: Int64) = (0, 0)
+    /// The running process; nil while the node is down.
+    var process: SimulatedProcess?
+    /// The number of the current boot, counting from 1.
+    var boot = 0
+    /// Whether the process is paused as if by SIGSTOP. Time continues, and its events queue up in
+    /// `backlog`.
+    var isPaused = false
+    var backlog: [SimulatedEvent] = []
+
+    init(
+        index: Int, configuration: NodeConfiguration, id: NodeID, hasDisk: Bool, skew: Duration
+    ) {
+        self.index = index
+        self.configuration = configuration
+        self.id = id
+        self.hasDisk = hasDisk
+        self.skew = skew
+    }
+
+    var name: String { configuration.name }
+
+    /// Returns how far the wall clock is ahead at `now`, the true time in nanoseconds.
+    func clockError(at now: Int64) -> Duration {
+        guard drift.rate != 0 else { return skew }
+        return skew + .nanoseconds(Int64(Double(now - drift.since) * drift.rate))
+    }
+
+    /// Sets the wall clock's offset and stops any drift.
+    func setClock(ahead: Duration) {
+        skew = ahead
+        drift = (0, 0)
+    }
+
+    /// Whether the node is running, has joined the cluster and has recovered all its partitions.
+    var isRecovered: Bool {
+        guard let process else { return false }
+        return process.node.topology != nil && process.node.replica.recoveringCount == 0
+    }
+}
+
+/// One boot of a node: its state machine and the runtime state that is lost in a crash.
+final class SimulatedProcess {
+    var node: Node
+    /// The gossip keys; nil without encryption.
+    let vault: KeyVault?
+    /// Outbound connections, by peer.
+    var links: [NodeID: Link] = [:]
+    /// The searches in progress on the simulated search thread.
+    var searches = SearchScheduler()
+    /// Whether the next step of the search thread is already scheduled.
+    var isSearchScheduled = false
+    /// Time of the earliest scheduled timer event, in nanoseconds.
+    var wakeTime: Int64?
+
+    /// State of the outbound connection to one peer.
+    struct Link {
+        let address: Address
+        var connection: SimulatedConnection?
+        var failures = 0
+        var isConnectScheduled = false
+    }
+
+    init(
+        configuration: NodeConfiguration, state: PersistentState, vault: KeyVault?, seed: UInt64,
+        now: EventTime, records: SimulatedDisk? = nil
+    ) {
+        self.vault = vault
+        node = Node(
+            configuration: configuration, state: state, seed: seed, now: now, segmentLog: records,
+            persisted: records?.read())
+    }
+}
+
+/// A simulated TCP connection between two nodes, with the production session types at both ends.
+final class SimulatedConnection {
+    let caller: (machine: Int, boot: Int, peer: NodeID)
+    let callee: (machine: Int, boot: Int)
+    var link: OutboundPeerSession
+    var rpc: RPCSession
+    var input = IOBuffer()
+    var replies = IOBuffer()
+    var isCallerOpen = true
+    var isCalleeOpen = true
+    /// Arrival time of the last in-order frame, in either direction.
+    var lastArrival: Int64 = 0
+
+    init(
+        caller: (machine: Int, boot: Int, peer: NodeID), callee: (machine: Int, boot: Int),
+        session: UInt64, address: Address
+    ) {
+        self.caller = caller
+        self.callee = callee
+        link = OutboundPeerSession(peer: caller.peer)
+        rpc = RPCSession(id: session, address: "\(address)")
+    }
+}
+
+/// An event in the simulator's queue: a timer, a message delivery, a client action or a fault.
+enum SimulatedEvent {
+    case wake(machine: Int, boot: Int)
+    case datagram([UInt8], from: Int, to: Int)
+    /// Complete frames arrive at one end of a connection.
+    case frames([UInt8], SimulatedConnection, toCallee: Bool)
+    case connect(machine: Int, boot: Int, peer: NodeID)
+    /// The handshake of a connection times out.
+    case handshakeTimeout(SimulatedConnection)
+    /// The calling node learns that the connection has closed. The next case is the same for the
+    /// called node.
+    case closedAtCaller(SimulatedConnection)
+    case closedAtCallee(SimulatedConnection)
+    case search(machine: Int, boot: Int)
+    case index(machine: Int, boot: Int, IndexTask)
+    /// A client's request reaches a node.
+    case request(machine: Int, operation: Int)
+    case clientDisconnect(machine: Int, boot: Int, session: UInt64)
+    /// A node's response reaches the client.
+    case response(Int, Response)
+    case client(Int)
+    case clientTimeout(Int)
+    case fault(Int)
+    /// All machines lose power. Each restarts with its own `powerOn` event.
+    case blackout
+    case powerOn(machine: Int)
+
+    /// The machine that handles this event; nil for client and fault events.
+    var machine: Int? {
+        switch self {
+        case .request(let machine, _), .wake(let machine, _), .connect(let machine, _, _),
+            .search(let machine, _), .index(let machine, _, _),
+            .clientDisconnect(let machine, _, _):
+            machine
+        case .datagram(_, _, let target): target
+        case .frames(_, let connection, let toCallee):
+            toCallee ? connection.callee.machine : connection.caller.machine
+        case .handshakeTimeout(let connection), .closedAtCaller(let connection):
+            connection.caller.machine
+        case .closedAtCallee(let connection): connection.callee.machine
+        case .response, .client, .clientTimeout, .fault, .blackout, .powerOn: nil
+        }
+    }
+}

@@ -1,0 +1,158 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineScan
+import GrepvineTransport
+
+/// Executes a node's effects and sends its frames on the simulated network and disk, as the server
+/// does on real ones.
+extension Simulator {
+    func drainEffects(_ machine: SimulatedMachine) {
+        guard let process = machine.process else { return }
+        if let wal = machine.wal {
+            if machine.configuration.plantedBug != .repliesBeforePersist {
+                wal.write(&process.node)
+            }
+            if process.node.needsCheckpoint { writeCheckpoint(of: machine, leavesFiles: false) }
+            // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as
+            // a crash would.
+            switch Int.random(in: 0..<100, using: &random) {
+            case 0: writeCheckpoint(of: machine, leavesFiles: Bool.random(using: &random))
+            case 1..<20: wal.sync()
+            default: break
+            }
+        }
+        while !process.node.effects.isEmpty {
+            var effects: [Effect] = []
+            swap(&effects, &process.node.effects)
+            for effect in effects { perform(effect, of: machine, process) }
+        }
+        sendFrames(of: machine, process)
+        let wake = max(now, process.node.nextWake.nanoseconds)
+        guard process.wakeTime.map({ wake < $0 }) ?? true, wake < .max else { return }
+        process.wakeTime = wake
+        queue.add(.wake(machine: machine.index, boot: machine.boot), at: wake)
+    }
+
+    private func perform(
+        _ effect: Effect, of machine: SimulatedMachine, _ process: SimulatedProcess
+    ) {
+        switch effect {
+        case .reply(let response, let id): reply(response, to: id, from: machine)
+        case .keys, .listKeys, .message, .monitorLine, .listClients, .disconnect: break
+        case .datagram(let bytes, let address):
+            send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
+        case .keyring(let effect):
+            guard let event = process.vault?.perform(effect) else { return }
+            process.node.handle(.keyring(event), at: moment(machine))
+        case .peers(let peers): updatePeers(peers, machine, process)
+        case .dial(let peer):
+            guard process.links[peer]?.connection == nil else { return }
+            queue.add(.connect(machine: machine.index, boot: machine.boot, peer: peer), at: now)
+        case .search(let task):
+            process.searches.submit(task, now: moment(machine).instant)
+            scheduleSearch(machine, process)
+        case .searchNext(let id):
+            process.searches.requestBatch(id)
+            scheduleSearch(machine, process)
+        case .searchCancel(let id):
+            guard let report = process.searches.cancel(id) else { return }
+            process.node.handle(.searched(report), at: moment(machine))
+        case .index(let task):
+            // Indexing takes a fixed 200 ms, as for a full segment, and consumes no random numbers.
+            queue.add(
+                .index(machine: machine.index, boot: machine.boot, task), at: now + 200_000_000)
+        case .persist(let state): if machine.hasDisk { machine.persistedState = state }
+        case .resolve, .diagnoseSeeds, .chaos: break
+        case .halt(let reason): violations.append("\(machine.name) halted: \(reason)")
+        case .log(let event):
+            log {
+                String(decoding: LogLine.text(event, node: machine.name, at: wall), as: UTF8.self)
+            }
+        }
+    }
+
+    private func send(_ bytes: [UInt8], to address: Address, from machine: SimulatedMachine) {
+        guard let target = addresses.firstIndex(of: address) else { return }
+        for copy in network.copies(from: machine.index, to: target) {
+            let event = SimulatedEvent.datagram(bytes, from: machine.index, to: target)
+            queue.add(event, at: now + copy.delay)
+        }
+    }
+
+    private func scheduleSearch(_ machine: SimulatedMachine, _ process: SimulatedProcess) {
+        guard process.searches.hasWork, !process.isSearchScheduled else { return }
+        process.isSearchScheduled = true
+        let delay = Int64.random(in: 50_000...5_000_000, using: &random)
+        queue.add(.search(machine: machine.index, boot: machine.boot), at: now + delay)
+    }
+
+    /// Runs an index task and delivers its result to the node.
+    func index(_ index: Int, boot: Int, _ task: IndexTask) {
+        guard boot == machines[index].boot, machines[index].process != nil else { return }
+        let report = task.run(in: indexWorkspace)
+        drive(index) { $0.handle(.indexed(report), at: $1) }
+    }
+
+    func search(_ index: Int, boot: Int) {
+        guard boot == machines[index].boot, let process = machines[index].process else { return }
+        process.isSearchScheduled = false
+        let time = moment(machines[index]).instant
+        for report in process.searches.advance(clock: { time }) {
+            drive(index) { $0.handle(.searched(report), at: $1) }
+        }
+        scheduleSearch(machines[index], process)
+    }
+
+    private func sendFrames(of machine: SimulatedMachine, _ process: SimulatedProcess) {
+        for peer in process.node.peers.all where !peer.outbox.isEmpty {
+            let connection = process.links[peer.id]?.connection
+            // Replies to a peer that has connected wait until the reverse connection is up.
+            if peer.isDialingBack, connection?.link.state != .up { continue }
+            peer.outbox.drain { bytes in
+                guard let connection, connection.link.state == .up else { return }
+                forEachFrame(bytes) { send($0, on: connection, toCallee: true) }
+            }
+        }
+    }
+
+    /// Splits `bytes` into frames, so that each can be dropped or delayed independently.
+    private func forEachFrame(_ bytes: UnsafeRawBufferPointer, _ send: ([UInt8]) -> Void) {
+        let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
+        var rest = bytes
+        while !rest.isEmpty {
+            guard case .frame(_, _, let length) = decoder.decode(rest) else {
+                violations.append("a node's outbox contains an invalid frame")
+                return
+            }
+            send(Array(rest[..<(rest.startIndex + length)]))
+            rest = UnsafeRawBufferPointer(rebasing: rest[(rest.startIndex + length)...])
+        }
+    }
+
+    private func isWrite(_ frame: [UInt8]) -> Bool {
+        frame.withUnsafeBytes { bytes in
+            guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
+            return [PeerMessageKind.write, .writeBatch].contains(
+                PeerMessageKind(rawValue: header.kind))
+        }
+    }
+
+    func send(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {
+        let ends = (connection.caller.machine, connection.callee.machine)
+        let (source, target) = toCallee ? ends : (ends.1, ends.0)
+        var copies = network.copies(from: source, to: target)
+        // TCP delivers each frame at most once. Most frames tolerate duplication anyway, but writes
+        // do not: reporting "nothing was written" relies on an owner's rejection being final (W4).
+        // Retries already cover writes that are sent twice.
+        if copies.count > 1, isWrite(bytes) { copies.removeLast() }
+        for copy in copies {
+            var time = now + copy.delay
+            if copy.keepsOrder {
+                time = max(time, connection.lastArrival + 1)
+                connection.lastArrival = time
+            }
+            queue.add(.frames(bytes, connection, toCallee: toCallee), at: time)
+        }
+    }
+}

@@ -1,0 +1,125 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// Starts, crashes and resumes simulated processes.
+extension Simulator {
+    func start(_ index: Int) {
+        let machine = machines[index]
+        precondition(machine.process == nil, "n\(index) is already running")
+        machine.boot += 1
+        let moment = moment(machine)
+        let state = loadState(machine, moment)
+        log { "start n\(index), boot epoch \(state.bootEpoch)" }
+        if machine.hasDisk { machine.persistedState = state }
+        var configuration = machine.configuration
+        let vault = plan.isEncrypted ? makeKeyVault(machine) : nil
+        configuration.gossipEncryption = plan.isEncrypted ? .require : .off
+        configuration.keyring = vault?.ring
+        machine.process = SimulatedProcess(
+            configuration: configuration, state: state, vault: vault, seed: random.next(),
+            now: moment, records: machine.wal)
+        writeCheckpoint(of: machine, leavesFiles: false)
+        drainEffects(machine)
+    }
+
+    /// Creates a key vault with the real cipher, whose output is deterministic for a seed. Nonces
+    /// come from a separate generator, so that encryption does not change the rest of the run.
+    private func makeKeyVault(_ machine: SimulatedMachine) -> KeyVault {
+        var random = SeededGenerator(
+            seed: plan.seed ^ UInt64(machine.index) << 32 ^ UInt64(machine.boot))
+        guard let key = SecretKey(Array(repeating: UInt8(7), count: SecretKey.size)),
+            let ring = Keyring(number: 0, keys: [key.id], primary: key.id),
+            let content = KeyringMaterial(ring, [key])
+        else {
+            preconditionFailure("cannot create a keyring from a key of \(SecretKey.size) bytes")
+        }
+        return KeyVault(
+            cluster: machine.configuration.cluster, content,
+            nonce: UInt128(random.next()) << 64 | UInt128(random.next()))
+    }
+
+    /// Returns the node's identity with a new boot epoch, as the server computes it (S1).
+    private func loadState(_ machine: SimulatedMachine, _ moment: EventTime) -> PersistentState {
+        let started = UInt64(max(1, moment.wall.milliseconds))
+        guard var state = machine.persistedState else {
+            return PersistentState(id: machine.id, bootEpoch: started)
+        }
+        state.bootEpoch = max(state.bootEpoch + 1, started)
+        return state
+    }
+
+    /// Kills a process, which loses its in-memory state. Its peers' connections are usually reset
+    /// shortly afterwards, and the messages that it has already sent still arrive.
+    func crash(_ index: Int) {
+        let machine = machines[index]
+        guard let process = machine.process else { return }
+        log { "crash n\(index)" }
+        machine.process = nil
+        machine.isPaused = false
+        machine.backlog = []
+        checker.recordCrash(index)
+        for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
+            guard let connection = link.connection else { continue }
+            connection.isCallerOpen = false
+            queue.add(.closedAtCallee(connection), at: max(now, connection.lastArrival) + 1000)
+        }
+        // One crash in five also takes down the kernel, so inbound connections are not reset until
+        // the machine is back.
+        let isSilent = Int.random(in: 0..<5, using: &random) == 0
+        if !isSilent { breakConnections(to: index) }
+        failCalls(at: index)
+    }
+
+    /// Crashes all machines at once and restarts each after a random delay. Unsynced data is
+    /// destroyed only if the plan syncs every write, because acknowledged writes would otherwise be
+    /// lost on all replicas.
+    func blackout() {
+        guard areFaultsEnabled, machines.allSatisfy({ $0.process?.node.topology != nil }) else {
+            return
+        }
+        log { "blackout" }
+        blackouts += 1
+        for machine in machines {
+            crash(machine.index)
+            if plan.isSynced { machine.wal?.losePower(&random) }
+            let pause = Int64.random(in: 50...2_000, using: &random) * 1_000_000
+            queue.add(.powerOn(machine: machine.index), at: now + pause)
+        }
+    }
+
+    func writeCheckpoint(of machine: SimulatedMachine, leavesFiles: Bool) {
+        guard let process = machine.process else { return }
+        machine.wal?.writeCheckpoint(
+            of: &process.node, leavesFiles: leavesFiles, now: moment(machine))
+    }
+
+    private func breakConnections(to index: Int) {
+        for machine in machines {
+            guard let process = machine.process else { continue }
+            for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
+                guard let connection = link.connection, connection.callee.machine == index
+                else { continue }
+                reset(connection)
+            }
+        }
+    }
+
+    /// Simulates a TCP reset, which reaches the calling node within a millisecond.
+    func reset(_ connection: SimulatedConnection) {
+        connection.isCalleeOpen = false
+        let delay = Int64.random(in: 20_000...1_000_000, using: &random)
+        queue.add(.closedAtCaller(connection), at: now + delay)
+    }
+
+    /// Resumes a paused process and delivers its queued events in order of arrival.
+    func resume(_ index: Int) {
+        let machine = machines[index]
+        guard machine.isPaused else { return }
+        log { "resume n\(index)" }
+        machine.isPaused = false
+        let backlog = machine.backlog
+        machine.backlog = []
+        for event in backlog { dispatch(event) }
+    }
+}

@@ -1,0 +1,251 @@
+import CLinux
+package import GrepvineDistCore
+
+/// The state of log compaction, which copies the live records out of one sealed segment at a time.
+struct Compactor {
+    /// The number of the segment being compacted; 0 for none. `position` is the scan offset within
+    /// it.
+    var victim = 0
+    var position = 0
+    /// The compaction work that merges have accrued, in segment bytes.
+    var debt = 0
+    /// The offset up to which a cold victim segment is known to be in the page cache.
+    var readUpTo = 0
+    var copiedBytes: UInt64 = 0
+    /// The latest wall-clock time passed to the store, used to detect expired values.
+    var now = WallTime(milliseconds: .min)
+
+    /// Bytes to scan per byte appended. A victim segment is at least a quarter dead, so a ratio of
+    /// four is enough to keep up.
+    static let scanRatio = 5
+    /// The scan ratio near the memory limit, where victim segments hold less dead data.
+    static let urgentScanRatio = 12
+    /// The work to accrue before compacting. A batch is cheaper than single records and still takes
+    /// only microseconds.
+    static let batchBytes = 16 << 10
+    /// The number of bytes scanned and prefetched before any of their records is moved.
+    static let groupBytes = 4 << 10
+    /// The number of bytes of a cold victim segment that are checked for page cache residency at
+    /// once.
+    static let readaheadBytes = 256 << 10
+    /// How many bytes ahead of the scan to prefetch, including across page boundaries.
+    static let prefetchDistance = 1 << 10
+
+    mutating func reset() {
+        victim = 0
+        debt = 0
+    }
+}
+
+/// A batch of live records from one segment, with their addresses and key hashes, to be compacted,
+/// evicted or spilled.
+struct RecordGroup {
+    static let capacity = 32
+
+    private(set) var count = 0
+    /// The offset just past the last record scanned.
+    fileprivate(set) var end: Int
+    private var records = InlineArray<32, (from: RecordAddress, hash: KeyHash)>(
+        repeating: (RecordAddress(slot: 0), KeyHash(bits: 0)))
+
+    init(start: Int) { end = start }
+
+    @inline(__always)
+    fileprivate mutating func append(_ from: RecordAddress, _ hash: KeyHash) {
+        records[count] = (from, hash)
+        count += 1
+    }
+
+    /// The getter is mutating because the compiler would otherwise copy the entire group on each
+    /// access.
+    subscript(number: Int) -> (from: RecordAddress, hash: KeyHash) {
+        @inline(__always) mutating get { records[number] }
+    }
+}
+
+extension RecordStore {
+    /// Compacts sealed segments with a high share of dead data, scanning about `bytes` bytes, and
+    /// converts expired values to tombstones. Merges already do the compaction that they need;
+    /// periodic calls reclaim most of the remaining dead space, except in a persistent store, where
+    /// every byte moved is also written to disk. Returns the bytes scanned, or 0 if there was
+    /// nothing to do.
+    @discardableResult
+    package mutating func compact(budget bytes: Int, now: WallTime) -> Int {
+        compactor.now = now
+        let minAllowance = segments.sealedBytes / 16
+        return compact(bytes, allowance: segmentLog == nil ? minAllowance : deadAllowance)
+    }
+
+    /// Releases the spare segment if it has been unused for a while. Call several times per second.
+    package mutating func releaseIdleSpare() { segments.releaseIdleSpare() }
+
+    /// The dead bytes tolerated before merges trigger compaction: a quarter of the sealed bytes, or
+    /// less near the memory limit.
+    private var deadAllowance: Int {
+        let quarter = segments.sealedBytes / 4
+        guard let limit = configuration.memoryLimit else { return quarter }
+        let others = allocatedBytes - segments.deadBytes
+        let free = limit - others - 4 * configuration.effectiveSegmentSize
+        return min(quarter, max(segments.sealedBytes / 16, free))
+    }
+
+    /// Returns the next segment to compact; nil if there is too little to reclaim.
+    private func nextToCompact(_ allowance: Int) -> Int? {
+        if needsCompaction(allowance),
+            let victim = segments.bestCompactionVictim(excluding: evictionVictim, isCold: false)
+        {
+            return victim
+        }
+        // Compacting a cold segment loads its live records into memory first.
+        return needsColdCompaction ? segments.bestCompactionVictim(excluding: 0, isCold: true) : nil
+    }
+
+    private var needsColdCompaction: Bool {
+        segments.cold.dead * 5 > segments.cold.bytes && !isNearLimit
+    }
+
+    private func needsCompaction(_ allowance: Int) -> Bool {
+        if evictionVictim == 0 {
+            return segments.mostlyDeadCount > 0 || segments.sealedDeadBytes > allowance
+        }
+        let excluded = segments.deadBytes(of: evictionVictim)
+        return segments.mostlyDeadCount > (excluded.isMost ? 1 : 0)
+            || segments.sealedDeadBytes - excluded.bytes > allowance
+    }
+
+    /// Performs compaction work in proportion to the size of a merged or removed record.
+    mutating func compactInProportion(to size: Int) {
+        guard compactor.victim != 0 || needsCompaction(deadAllowance) || needsColdCompaction else {
+            compactor.debt = 0
+            return
+        }
+        compactor.debt += size * (isNearLimit ? Compactor.urgentScanRatio : Compactor.scanRatio)
+        guard compactor.debt >= Compactor.batchBytes else { return }
+        let debt = compactor.debt
+        compactor.debt = 0
+        compact(debt, allowance: deadAllowance)
+    }
+
+    /// Compacts aggressively after a merge was rejected, so that the next one may succeed.
+    mutating func compactUnderPressure(for size: Int) {
+        compact(max(16 * Compactor.batchBytes, 4 * size), allowance: segments.sealedBytes / 16)
+    }
+
+    @discardableResult
+    private mutating func compact(_ budget: Int, allowance: Int) -> Int {
+        var scanned = 0
+        while scanned < budget {
+            if compactor.victim == 0 {
+                guard let victim = nextToCompact(allowance) else { break }
+                (compactor.victim, compactor.position, compactor.readUpTo) = (victim, 0, 0)
+            }
+            guard let size = compactGroup() else { break }
+            scanned += size
+        }
+        return scanned
+    }
+
+    /// Collects the next few live records of a segment and prefetches their index entries in
+    /// stages.
+    @inline(__always)
+    func group(in number: Int, from start: Int) -> RecordGroup {
+        let tail = segments.states[number].tail
+        var group = RecordGroup(start: start)
+        while group.end < tail, group.end - start < Compactor.groupBytes,
+            group.count < RecordGroup.capacity
+        {
+            let from = RecordAddress(segment: number, offset: group.end)
+            let record = segments.bases.record(from)
+            grepvine_prefetch(record.start + Compactor.prefetchDistance)
+            if !segments.states[number].dead.contains(group.end) {
+                let hash = index.hash(of: record)
+                index.prefetchDirectory(hash)
+                group.append(from, hash)
+            }
+            group.end += record.footprint
+        }
+        for number in 0..<group.count { index.prefetch(group[number].hash) }
+        return group
+    }
+
+    /// Moves the next group of live records out of the victim segment. Returns the bytes scanned;
+    /// nil if space ran out or a disk read is pending.
+    private mutating func compactGroup() -> Int? {
+        let (victim, start) = (compactor.victim, compactor.position)
+        guard !segments.states[victim].isCold else { return compactColdRecord() }
+        var group = group(in: victim, from: start)
+        compactor.position = group.end
+        for number in 0..<group.count {
+            let (from, hash) = group[number]
+            guard move(segments.bases.record(from), from, hash) else {
+                compactor.position = from.offset
+                return nil
+            }
+        }
+        return group.end - start
+    }
+
+    /// Moves one live record, or converts it to a tombstone if it has expired. Moving a segment's
+    /// last live record frees the segment and clears the compactor's victim.
+    private mutating func move(
+        _ record: RecordView, _ from: RecordAddress, _ hash: KeyHash
+    ) -> Bool {
+        guard let slot = index.slot(at: from, hash) else {
+            preconditionFailure("live record is missing from the key index")
+        }
+        if record.isExpiring, record.isExpired(at: compactor.now) {
+            return convertToTombstone(record, slot)
+        }
+        return move(record, slot, to: segments.states[from.segment].queue)
+    }
+
+    /// Copies a record or stub to the open segment of `queue` and updates its index slot. Returns
+    /// false if there is no space.
+    mutating func move(
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentQueue
+    ) -> Bool {
+        let size = record.footprint
+        guard let to = segments.append(size, to: queue) else { return false }
+        segments.bases.pointer(to).copyMemory(from: record.start, byteCount: size)
+        compactor.copiedBytes += UInt64(size)
+        let from = RecordAddress(slot: slot.pointee)
+        KeyIndex.move(slot, to: to)
+        markDead(from, size)
+        return true
+    }
+
+    /// Rewrites an expired value as a tombstone with the same version and expiry. The partition
+    /// digest covers only keys and versions, so it does not change.
+    mutating func convertToTombstone(_ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>)
+        -> Bool
+    {
+        let source = RecordWriter.Source(
+            key: record.key, version: record.version, kind: .tombstone, expiry: record.expiry,
+            contentType: record.contentType, partition: record.partition,
+            value: UnsafeRawBufferPointer(start: nil, count: 0))
+        guard let address = segments.append(source.size) else { return false }
+        keyspaceEvents.append(record, .expired)
+        RecordWriter.write(source, at: segments.bases.pointer(address))
+        let number = Int(source.partition.number)
+        removeFromCounters(record, number)
+        partitions[number].add(true, record.expiryMilliseconds, record.clock, source.size)
+        totals.add(true, record.expiryMilliseconds, record.clock, source.size)
+        expiryScan.expired += 1
+        replace(slot, record, by: address)
+        return true
+    }
+
+    /// Marks a record that has left the index as dead. For a stub, the full record on disk is
+    /// marked too.
+    mutating func retire(_ record: RecordView, at address: RecordAddress) {
+        let size = record.footprint
+        if record.isStub { markDead(record.coldAddress, record.size) }
+        markDead(address, size)
+    }
+
+    mutating func markDead(_ address: RecordAddress, _ size: Int) {
+        if segments.markDead(address, size), address.segment == compactor.victim {
+            compactor.victim = 0
+        }
+    }
+}

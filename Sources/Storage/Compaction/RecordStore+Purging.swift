@@ -1,0 +1,95 @@
+package import GrepvineDistCore
+
+extension RecordView {
+    /// Returns whether this is a tombstone or expired value behind the stable purge horizon. The
+    /// result depends only on the record and the horizon, so all owners exclude the same records
+    /// (A3, T4).
+    package func isPurgeable(behind stable: HybridClock) -> Bool {
+        guard clock <= stable else { return false }
+        let expiry = expiryMilliseconds
+        return expiry == 0 ? isTombstone : expiry <= stable.wall.milliseconds
+    }
+
+}
+
+extension HybridClock {
+    /// Returns the lowest purge horizon at which a tombstone with this timestamp and expiry can be
+    /// purged.
+    static func minPurgeHorizon(_ clock: HybridClock, _ expiry: Int64) -> HybridClock {
+        max(clock, HybridClock(WallTime(milliseconds: expiry)))
+    }
+}
+
+extension RecordStore {
+    /// Removes the tombstones and expired values behind the stable purge horizon from the store and
+    /// the digest. Returns the number removed.
+    package mutating func purge(_ partition: Partition, behind stable: HybridClock) -> Int {
+        let number = Int(partition.number)
+        guard partitions[number].tombstones > 0 || partitions[number].expiring > 0 else {
+            return 0
+        }
+        var earliest = UInt64.max
+        let count = removeAll(in: partition) { record in
+            if record.isPurgeable(behind: stable) { return true }
+            if record.isTombstone {
+                let horizon = HybridClock.minPurgeHorizon(record.clock, record.expiryMilliseconds)
+                earliest = min(earliest, horizon.rawValue)
+            }
+            return false
+        }
+        partitions[number].earliestPurge = earliest
+        if count > 0 { index.shrink(partition, segments.bases) }
+        return count
+    }
+
+    /// Removes all records with timestamps up to `limit`, because they may have been deleted on
+    /// other replicas. Returns the number removed.
+    package mutating func discard(_ partition: Partition, upTo limit: HybridClock) -> Int {
+        removeAll(in: partition) { $0.clock <= limit }
+    }
+
+    /// Returns a lower bound on the horizon at which any tombstone of the partition can be purged;
+    /// nil if it has no tombstones.
+    package func earliestPurge(in partition: Partition) -> HybridClock? {
+        let state = partitions[Int(partition.number)]
+        return state.tombstones > 0 ? HybridClock(rawValue: state.earliestPurge) : nil
+    }
+
+    /// Computes the digest of the records with timestamps up to `limit`, in one scan of the
+    /// partition.
+    package func digest(
+        of partition: Partition, upTo limit: HybridClock
+    ) -> PartitionDigest {
+        var digest = PartitionDigest.empty
+        forEachRecord(in: partition) { record in
+            guard record.clock <= limit else { return }
+            digest.add(key: record.key.bytes, version: record.version)
+        }
+        return digest
+    }
+
+    mutating func removeAll(
+        in partition: Partition, where shouldRemove: (RecordView) -> Bool
+    ) -> Int {
+        var removed: [(address: RecordAddress, hash: KeyHash)] = []
+        index.forEachSlot(in: partition) { slot in
+            let address = RecordAddress(slot: slot.pointee)
+            let record = segments.bases.record(address)
+            if shouldRemove(record) { removed.append((address, index.hash(of: record))) }
+        }
+        for (address, hash) in removed { remove(address, hash) }
+        return removed.count
+    }
+
+    /// Removes the record at `address` if the index still points at it.
+    mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
+        guard let slot = index.slot(at: address, hash) else { return }
+        let record = segments.bases.record(address)
+        versionHistory.insert(record.version)
+        partitions[hash.tableNumber].digest.remove(
+            key: record.key.bytes, version: record.version)
+        removeFromCounters(record, hash.tableNumber)
+        index.remove(slot, hash)
+        retire(record, at: address)
+    }
+}

@@ -1,0 +1,167 @@
+import GrepvineDistCore
+
+/// Records the timestamps of evicted keys, so that an equally old or older version is never
+/// accepted as new (E1). Recent evictions are stored per key. Older ones are summarised by their
+/// highest timestamp, the partition's eviction floor.
+///
+/// Each partition has a set of 8-way buckets. A full bucket drops its lowest timestamp, which
+/// raises the floor as little as possible. The table has a fixed size once allocated.
+struct EvictionHistory {
+    private var table: MemorySegment?
+    private var floors = [HybridClock](
+        repeating: HybridClock(rawValue: 0), count: Partition.count)
+    /// The region of the table that each partition uses; nil for a partition that this node does
+    /// not own.
+    private var regions: [Int?] = Array(0..<Partition.count)
+    private var regionCount = Partition.count
+    private var buckets = 1
+    /// The total number of evictions to record per key.
+    private let capacity: Int
+    private(set) var count = 0
+    /// Whether nothing has ever been evicted. Merges and reads check this first to skip the lookup.
+    private(set) var isEmpty = true
+
+    static let ways = 8
+    static let entryBytes = 16
+    /// The bucket limit per partition, chosen so that one partition's history fits into one
+    /// message.
+    static let maxBuckets = 2048
+
+    private static let seed: UInt64 = 0x5333_4649_464f_0001
+
+    /// Creates an empty history.
+    ///
+    /// - Parameter preallocate: Allocates the table now, so that the first eviction needs no
+    ///   memory.
+    init(capacity: Int, preallocate: Bool) {
+        self.capacity = capacity
+        if preallocate { allocate() }
+    }
+
+    var bytes: Int { table?.footprint ?? 0 }
+
+    /// Returns a non-zero hash of the key that is the same on all nodes.
+    static func keyID(of key: UnsafeRawBufferPointer) -> UInt64 {
+        max(1, FastHash.hash(key.bytes, seed: seed))
+    }
+
+    /// Divides the table among the owned partitions. If the set has changed, per-key entries are
+    /// collapsed into the floors, and the history of partitions that are no longer owned is
+    /// discarded.
+    mutating func setOwnedPartitions(_ partitions: [Partition]) {
+        var regions = [Int?](repeating: nil, count: Partition.count)
+        for (region, partition) in partitions.enumerated() {
+            regions[Int(partition.number)] = region
+        }
+        guard regions != self.regions else { return }
+        for partition in Partition.all {
+            if regions[Int(partition.number)] == nil {
+                reset(partition)
+            } else {
+                collapseIntoFloor(partition)
+            }
+        }
+        (self.regions, regionCount) = (regions, partitions.count)
+        guard table != nil else { return }
+        table = nil
+        allocate()
+    }
+
+    /// Records that versions of a key up to this timestamp were evicted.
+    mutating func insert(_ id: UInt64, _ partition: Partition, _ clock: HybridClock) {
+        isEmpty = false
+        allocate()
+        guard let bucket = bucket(of: id, partition) else {
+            return raiseFloor(partition, to: clock)
+        }
+        var lowest = 0
+        for way in 0..<Self.ways {
+            if bucket[2 * way] == id {
+                bucket[2 * way + 1] = max(bucket[2 * way + 1], clock.rawValue)
+                return
+            }
+            if bucket[2 * way + 1] < bucket[2 * lowest + 1] { lowest = way }
+        }
+        // An empty entry has timestamp 0, which leaves the floor unchanged.
+        let displaced = min(bucket[2 * lowest + 1], clock.rawValue)
+        raiseFloor(partition, to: HybridClock(rawValue: displaced))
+        guard bucket[2 * lowest + 1] < clock.rawValue else { return }
+        if bucket[2 * lowest] == 0 { count += 1 }
+        bucket[2 * lowest] = id
+        bucket[2 * lowest + 1] = clock.rawValue
+    }
+
+    /// Returns the highest timestamp at which the key may have been evicted; 0 if it never was.
+    func limit(of id: UInt64, _ partition: Partition) -> HybridClock {
+        max(floor(of: partition), exactTimestamp(id, partition))
+    }
+
+    func exactTimestamp(_ id: UInt64, _ partition: Partition) -> HybridClock {
+        guard let bucket = bucket(of: id, partition) else { return HybridClock(rawValue: 0) }
+        for way in 0..<Self.ways where bucket[2 * way] == id {
+            return HybridClock(rawValue: bucket[2 * way + 1])
+        }
+        return HybridClock(rawValue: 0)
+    }
+
+    /// Removes a key's entry once a newer value has been stored.
+    mutating func remove(_ id: UInt64, _ partition: Partition) {
+        guard let bucket = bucket(of: id, partition) else { return }
+        for way in 0..<Self.ways where bucket[2 * way] == id {
+            (bucket[2 * way], bucket[2 * way + 1]) = (0, 0)
+            count -= 1
+        }
+    }
+
+    func floor(of partition: Partition) -> HybridClock { floors[Int(partition.number)] }
+
+    mutating func raiseFloor(_ partition: Partition, to clock: HybridClock) {
+        let number = Int(partition.number)
+        if clock.rawValue > 0 { isEmpty = false }
+        floors[number] = max(floors[number], clock)
+    }
+
+    /// Returns the key ids and timestamps recorded for a partition, in no particular order.
+    func entries(of partition: Partition) -> [(name: UInt64, clock: HybridClock)] {
+        guard let words = words(of: partition) else { return [] }
+        var entries: [(UInt64, HybridClock)] = []
+        for position in 0..<buckets * Self.ways where words[2 * position] != 0 {
+            entries.append((words[2 * position], HybridClock(rawValue: words[2 * position + 1])))
+        }
+        return entries
+    }
+
+    /// Clears a partition's entries and floor, for example before they are fetched again from other
+    /// owners.
+    mutating func reset(_ partition: Partition) {
+        collapseIntoFloor(partition)
+        floors[Int(partition.number)] = HybridClock(rawValue: 0)
+    }
+
+    private mutating func collapseIntoFloor(_ partition: Partition) {
+        guard let words = words(of: partition) else { return }
+        for position in 0..<buckets * Self.ways where words[2 * position] != 0 {
+            raiseFloor(partition, to: HybridClock(rawValue: words[2 * position + 1]))
+            (words[2 * position], words[2 * position + 1]) = (0, 0)
+            count -= 1
+        }
+    }
+
+    private mutating func allocate() {
+        guard table == nil, regionCount > 0 else { return }
+        buckets = min(Self.maxBuckets, max(1, capacity / Self.ways / regionCount))
+        table = MemorySegment(bytes: regionCount * buckets * Self.ways * Self.entryBytes)
+    }
+
+    private func words(of partition: Partition) -> UnsafeMutablePointer<UInt64>? {
+        guard let table, let region = regions[Int(partition.number)] else { return nil }
+        let first = region * buckets * Self.ways * Self.entryBytes
+        return (table.base + first).assumingMemoryBound(to: UInt64.self)
+    }
+
+    private func bucket(
+        of id: UInt64, _ partition: Partition
+    ) -> UnsafeMutablePointer<UInt64>? {
+        words(of: partition).map { $0 + Int(id % UInt64(buckets)) * Self.ways * 2 }
+    }
+}

@@ -1,0 +1,252 @@
+package import GrepvineDistCore
+
+/// Eviction under memory pressure (E1). An absent key loses to every version, so the store records
+/// the timestamp of each evicted record. It rejects writes up to that timestamp and reports the
+/// timestamp to readers.
+extension RecordStore {
+    /// Whether any value has been evicted, by this node or by another owner that notified it.
+    package var hasEvicted: Bool { !evictor.history.isEmpty }
+
+    /// Rejects absent keys up to `clock` in all partitions, because a previous boot evicted values
+    /// and their keys are unknown.
+    package mutating func raiseEvictionFloors(upTo clock: HybridClock) {
+        for partition in Partition.all { evictor.history.raiseFloor(partition, to: clock) }
+    }
+
+    /// Evicts expired and unread values while memory use is above the soft threshold, scanning
+    /// about `bytes` bytes. Merges already evict as much as they need, so this is for idle time.
+    /// Returns the bytes scanned, or 0 if there was nothing to do.
+    @discardableResult
+    package mutating func evict(budget bytes: Int, now: WallTime) -> Int {
+        compactor.now = now
+        return configuration.evictsOrSpills ? evict(bytes, for: 0) : 0
+    }
+
+    /// Performs eviction work in proportion to the size of an incoming record.
+    mutating func evictInProportion(to size: Int) {
+        guard isAbove(evictionThresholds.soft, with: size) else {
+            evictor.debt = 0
+            return
+        }
+        let isUrgent = isAbove(evictionThresholds.hard, with: size)
+        evictor.debt += size * (isUrgent ? Evictor.urgentScanRatio : Evictor.scanRatio)
+        guard evictor.debt >= Evictor.batchBytes else { return }
+        let debt = evictor.debt
+        evictor.debt = 0
+        evict(debt, for: size)
+    }
+
+    private func isAbove(_ threshold: Int, with size: Int) -> Bool {
+        liveBytes + indexBytes + size > threshold
+    }
+
+    @discardableResult
+    private mutating func evict(_ budget: Int, for size: Int) -> Int {
+        var scanned = 0
+        while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
+        {
+            if scanned == 0, totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
+            guard evictionVictim != 0 || chooseVictim() else { break }
+            let isUrgent = isAbove(evictionThresholds.hard, with: size)
+            guard configuration.spills else {
+                scanned += evictGroup(force: isUrgent)
+                continue
+            }
+            guard let groupBytes = spillGroup(force: isUrgent) else { break }
+            scanned += groupBytes
+        }
+        return scanned
+    }
+
+    /// The number of the segment being scanned for eviction; 0 if there is none or it has been
+    /// freed.
+    var evictionVictim: Int {
+        guard evictor.victim != 0 else { return 0 }
+        return segments.states[evictor.victim].serial == evictor.serial ? evictor.victim : 0
+    }
+
+    private mutating func chooseVictim() -> Bool {
+        guard let victim = segments.nextToEvict() else { return false }
+        (evictor.victim, evictor.position) = (victim, 0)
+        // Stop compacting this segment: the index is about to point at stubs instead of its
+        // records.
+        if configuration.spills, victim == compactor.victim { compactor.victim = 0 }
+        evictor.serial = segments.states[victim].serial
+        return true
+    }
+
+    /// Scans the next group of records in the victim segment and evicts the eligible ones. Returns
+    /// the bytes scanned.
+    private mutating func evictGroup(force: Bool) -> Int {
+        let (victim, start) = (evictor.victim, evictor.position)
+        var group = group(in: victim, from: start)
+        evictor.position = group.end
+        for number in 0..<group.count {
+            evictIfEligible(group[number].from, group[number].hash, force)
+        }
+        if evictionVictim != 0, group.end >= segments.states[victim].tail {
+            segments.moveToMainQueue(victim)
+            evictor.victim = 0
+        }
+        return group.end - start
+    }
+
+    private mutating func evictIfEligible(_ from: RecordAddress, _ hash: KeyHash, _ force: Bool) {
+        guard let slot = index.slot(at: from, hash) else { return }
+        let record = segments.bases.record(from)
+        let isExpired = record.hasExpiry && record.expiryMilliseconds <= compactor.now.milliseconds
+        let wasRead = slot.pointee & KeyIndex.accessedBit != 0
+        slot.pointee &= ~KeyIndex.accessedBit
+        // The tombstone of a delete is never evicted: it must stay until all owners have it.
+        guard isExpired || !wasRead && !record.isTombstone && !record.contentType.isChunk,
+            force || evictor.isDecider[hash.tableNumber]
+        else { return }
+        if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
+        evictor.queueNotice(record.key, record.version)
+        evictRecord(record, from, hash)
+    }
+
+    private mutating func evictRecord(_ record: RecordView, _ from: RecordAddress, _ hash: KeyHash)
+    {
+        evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
+        remove(from, hash)
+    }
+}
+
+/// Coordination of evictions between the owners of a partition.
+extension RecordStore {
+    /// Sets the partitions that this node owns, those for which it decides evictions, and whether
+    /// it must notify other owners of its decisions.
+    package mutating func configureEviction(
+        owned: [Partition], deciding: [Partition], notifiesOwners: Bool
+    ) {
+        evictor.history.setOwnedPartitions(owned)
+        evictor.notifiesOwners = notifiesOwners
+        for number in 0..<Partition.count { evictor.isDecider[number] = false }
+        for partition in deciding { evictor.isDecider[Int(partition.number)] = true }
+    }
+
+    /// Returns the eviction decisions since the last call, as concatenated `EvictionNotice`s.
+    package mutating func takeEvictionNotices() -> [UInt8] {
+        guard !evictor.pendingNotices.isEmpty else { return [] }
+        defer { evictor.pendingNotices = [] }
+        return evictor.pendingNotices
+    }
+
+    package var hasEvictionNotices: Bool { !evictor.pendingNotices.isEmpty }
+
+    /// Applies another owner's eviction of `version`, so that no owner keeps that version or an
+    /// older one. A newer record or the tombstone of a delete stays. Returns whether a record was
+    /// removed.
+    package mutating func evictRecord(
+        of key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version
+    ) -> Bool {
+        let slot = index.slot(of: key, hash, segments.bases)
+        let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
+        if let stored, stored.version > version { return false }
+        evictor.history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
+        guard let slot, let stored, !stored.isDeleted else { return false }
+        evictor.counts.byPeer += 1
+        remove(RecordAddress(slot: slot.pointee), hash)
+        return true
+    }
+
+    /// Returns the highest timestamp at which a key without a value here may have been evicted; nil
+    /// if it never was.
+    package func evictionLimit(
+        of key: UnsafeRawBufferPointer, _ partition: Partition
+    ) -> HybridClock? {
+        guard !evictor.history.isEmpty else { return nil }
+        let limit = evictor.history.limit(of: EvictionHistory.keyID(of: key), partition)
+        return limit.rawValue > 0 ? limit : nil
+    }
+
+    /// Returns the eviction timestamp that rules out an incoming record for a key without a value;
+    /// nil if the record may be stored. A delete copied from another owner is always allowed,
+    /// because all owners must have it.
+    func evictionLimit(
+        _ source: borrowing RecordWriter.Source, _ hash: KeyHash, isCopy: Bool
+    ) -> HybridClock? {
+        if isCopy, source.kind == .tombstone, source.expiry == nil { return nil }
+        guard let limit = evictionLimit(of: source.key, hash.partition) else { return nil }
+        return source.version.clock <= limit ? limit : nil
+    }
+
+    /// Removes a key from the eviction history, because its newly stored value supersedes all older
+    /// versions.
+    mutating func clearEviction(of key: UnsafeRawBufferPointer, _ hash: KeyHash) {
+        evictor.history.remove(EvictionHistory.keyID(of: key), hash.partition)
+    }
+}
+
+/// Transfer of the eviction history to a replica that is recovering its data.
+extension RecordStore {
+    package func evictions(
+        of partition: Partition
+    ) -> (floor: HybridClock, entries: [(name: UInt64, clock: HybridClock)]) {
+        (evictor.history.floor(of: partition), evictor.history.entries(of: partition))
+    }
+
+    /// Merges another owner's eviction history for a partition and removes the local records that
+    /// it rules out. `names` holds the key ids that the other owner stores, or is nil if both store
+    /// the same keys.
+    package mutating func mergeEvictionHistory(
+        of partition: Partition, floor: HybridClock,
+        _ entries: [(name: UInt64, clock: HybridClock)], holding names: Set<UInt64>?
+    ) {
+        guard floor.rawValue > 0 || !entries.isEmpty else { return }
+        evictor.history.raiseFloor(partition, to: floor)
+        for (name, clock) in entries { evictor.history.insert(name, partition, clock) }
+        guard let names else { return }
+        let history = evictor.history
+        _ = removeAll(in: partition) { record in
+            guard !record.isDeleted else { return false }
+            let name = EvictionHistory.keyID(of: record.key)
+            return record.clock <= history.exactTimestamp(name, partition)
+                || record.clock <= floor && !names.contains(name)
+        }
+    }
+
+    package mutating func resetEvictionHistory(of partition: Partition) {
+        evictor.history.reset(partition)
+    }
+
+    package static func evictionKeyID(of key: UnsafeRawBufferPointer) -> UInt64 {
+        EvictionHistory.keyID(of: key)
+    }
+}
+
+extension SegmentTable {
+    /// Returns the oldest sealed segment of the queue that is over its share, or else of the other
+    /// queue; nil if there is no candidate.
+    fileprivate func nextToEvict() -> Int? {
+        var newBytes = 0
+        var oldest: (new: Int?, main: Int?)
+        for number in states.indices
+        where states[number].holdsFullRecords && !states[number].isCold
+            && states[number].queue != .unspillable
+        {
+            let state = states[number]
+            if state.queue == .new { newBytes += state.tail - state.deadBytes }
+            guard !state.isOpen else { continue }
+            if state.queue == .main {
+                if isEarlier(number, oldest.main) { oldest.main = number }
+            } else if isEarlier(number, oldest.new) {
+                oldest.new = number
+            }
+        }
+        let hasTooManyNew = newBytes * 10 > usedBytes - deadBytes
+        return hasTooManyNew ? oldest.new ?? oldest.main : oldest.main ?? oldest.new
+    }
+
+    private func isEarlier(_ number: Int, _ other: Int?) -> Bool {
+        other.map { states[number].queuePosition < states[$0].queuePosition } ?? true
+    }
+}
+
+extension RecordView {
+    var hasExpiry: Bool { expiryMilliseconds != 0 }
+
+    /// Whether this is the tombstone of an explicit delete rather than of an expired value.
+    fileprivate var isDeleted: Bool { isTombstone && !hasExpiry }
+}

@@ -1,0 +1,81 @@
+package import GrepvineDistCore
+
+/// The state of the incremental scan for expired values.
+struct ExpiryScan {
+    /// The lowest hash covered by the next index page to scan.
+    var cursor: UInt64 = 0
+    var expired: UInt64 = 0
+    /// Bytes merged since the last call to `expiryBudget`.
+    var appended = 0
+
+    mutating func reset() { cursor = 0 }
+
+    var partition: Int { Int(cursor >> 54) }
+
+    /// Whether the scan is partway through a partition, whose `earliestExpiry` is then only partly
+    /// recomputed.
+    var isMidPartition: Bool { cursor & (1 << 54 - 1) != 0 }
+}
+
+extension RecordStore {
+    /// Returns how many records `expire` should examine. The budget aims at one full pass per
+    /// eighth of the memory limit written, so that expired values never occupy much memory.
+    package mutating func expiryBudget() -> Int {
+        defer { expiryScan.appended = 0 }
+        guard let limit = configuration.memoryLimit else { return Self.minExpiryBudget }
+        let share = Double(expiryScan.appended) / Double(max(1, limit / 8))
+        let records = Double(totals.values + totals.tombstones) * share
+        return min(Self.maxExpiryBudget, Self.minExpiryBudget + Int(records))
+    }
+
+    /// The minimum number of records per scan. Examining one takes tens of nanoseconds, or more on
+    /// a cache miss.
+    private static let minExpiryBudget = 4096
+    private static let maxExpiryBudget = 65_536
+
+    /// Converts expired values to tombstones of the same version, examining about `budget` records
+    /// and resuming there on the next call. Partitions in which nothing can have expired yet are
+    /// skipped. Returns the number of records examined.
+    @discardableResult
+    package mutating func expire(budget: Int, now: WallTime) -> Int {
+        compactor.now = now
+        var examined = 0
+        var skipped = 0
+        while examined < budget, totals.expiring > 0, skipped <= Partition.count {
+            let number = expiryScan.partition
+            if !expiryScan.isMidPartition {
+                guard partitions[number].expiring > 0,
+                    partitions[number].earliestExpiry <= now.milliseconds
+                else {
+                    skipped += 1
+                    expiryScan.cursor = UInt64((number + 1) % Partition.count) << 54
+                    continue
+                }
+                // Recomputed by this scan and by any merges that happen during it.
+                partitions[number].earliestExpiry = .max
+            }
+            examined += expirePage(now)
+        }
+        return examined
+    }
+
+    private mutating func expirePage(_ now: WallTime) -> Int {
+        let number = expiryScan.partition
+        let page = index.pageRange(at: expiryScan.cursor)
+        expiryScan.cursor = page.next ?? 0
+        page.page.prefetchRecords(segments.bases)
+        var examined = 0
+        for position in 0..<page.page.slotCount {
+            guard let slot = page.page.slots.map({ $0 + position }), slot.pointee != 0
+            else { continue }
+            examined += 1
+            let record = segments.bases.record(RecordAddress(slot: slot.pointee))
+            guard record.isExpiring else { continue }
+            if !record.isExpired(at: now) || !convertToTombstone(record, slot) {
+                partitions[number].earliestExpiry = min(
+                    partitions[number].earliestExpiry, record.expiryMilliseconds)
+            }
+        }
+        return examined
+    }
+}

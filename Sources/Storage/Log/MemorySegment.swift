@@ -1,0 +1,108 @@
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// A contiguous memory mapping to which records are appended. It is unmapped when the last
+/// reference is released, on any thread.
+///
+/// `@unchecked Sendable`: only the store writes, and only beyond the tail; a reader on another
+/// thread receives its tail offset through a queue. Bytes below the tail change only while no other
+/// thread holds the segment.
+package final class MemorySegment: @unchecked Sendable {
+    let base: UnsafeMutableRawPointer
+    /// The number of bytes available for records.
+    package let capacity: Int
+    /// The size of the mapping in bytes, which is its memory use once all pages are touched.
+    package let footprint: Int
+
+    /// Zero bytes reserved after the last record, so that a SIMD load never reads past the mapping.
+    package static let padding = 64
+
+    private static let pageSize = 4096
+
+    /// Maps `bytes` of anonymous memory, rounded up to the page size; nil if the mapping fails.
+    /// Pages are touched only as records are appended.
+    package init?(bytes: Int) {
+        footprint = Self.footprint(of: bytes)
+        capacity = footprint - Self.padding
+        let address = mmap(
+            nil, footprint, PROT_READ | PROT_WRITE, MAP_PRIVATE | Self.anonymous, -1, 0)
+        guard let address, address != MAP_FAILED else { return nil }
+        base = address
+        #if !canImport(Darwin)
+            // Records are accessed randomly, so with 4 KiB pages most accesses would also miss the
+            // TLB. The call has no effect where huge pages are unavailable.
+            madvise(address, footprint, MADV_HUGEPAGE)
+        #endif
+    }
+
+    /// Creates a segment backed by an unlinked file in `directory`, so that the kernel can page it
+    /// out. Returns nil if the file cannot be created, allocated or mapped.
+    package init?(bytes: Int, in directory: String) {
+        footprint = Self.footprint(of: bytes)
+        capacity = footprint - Self.padding
+        let path = directory + "/temporary"
+        let file = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        guard file >= 0 else { return nil }
+        defer { close(file) }
+        unlink(path)
+        // Reserve the disk space now: running out on a later page fault would kill the process.
+        guard posix_fallocate(file, 0, off_t(footprint)) == 0 else { return nil }
+        let address = mmap(nil, footprint, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0)
+        guard let address, address != MAP_FAILED else { return nil }
+        base = address
+    }
+
+    /// Maps part of a file read-only from `offset`, to be paged in on demand; nil if the mapping
+    /// fails. The file must cover the entire range, including the padding.
+    package init?(bytes: Int, of file: Int32, at offset: Int) {
+        footprint = Self.footprint(of: bytes)
+        capacity = footprint - Self.padding
+        let address = mmap(nil, footprint, PROT_READ, MAP_SHARED, file, off_t(offset))
+        guard let address, address != MAP_FAILED else { return nil }
+        base = address
+    }
+
+    deinit { munmap(base, footprint) }
+
+    /// Releases the segment's memory by mapping a file over it at the same address. The file must
+    /// hold identical bytes at `offset`, so readers on any thread are unaffected. Returns false if
+    /// the mapping fails.
+    package func remap(to file: Int32, at offset: Int) -> Bool {
+        let address = mmap(
+            base, footprint, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset))
+        guard address == base else { return false }
+        // Cold values are accessed randomly, so disable readahead.
+        madvise(base, footprint, MADV_RANDOM)
+        return true
+    }
+
+    /// Drops the resident pages of a file-backed segment. The kernel keeps them in its page cache
+    /// while memory allows.
+    package func dropPages() { madvise(base, footprint, MADV_DONTNEED) }
+
+    /// Releases the memory beyond the huge pages that records up to `tail` use or will soon use.
+    func releasePages(behind tail: Int) {
+        let hugePageSize = Int(UpcomingHugePage.size)
+        let first = Int(bitPattern: base)
+        let ahead: Int = first + tail + hugePageSize / 2
+        let offset: Int = (ahead / hugePageSize + 1) * hugePageSize - first
+        if offset < footprint { madvise(base + offset, footprint - offset, MADV_DONTNEED) }
+    }
+
+    /// The entire record area. Only the segment's creator may write to it, and only before sharing
+    /// the segment.
+    package var buffer: UnsafeMutableRawBufferPointer {
+        UnsafeMutableRawBufferPointer(start: base, count: capacity)
+    }
+
+    package static func footprint(of bytes: Int) -> Int { (bytes + pageSize - 1) & ~(pageSize - 1) }
+
+    #if canImport(Darwin)
+        private static let anonymous = MAP_ANON
+    #else
+        private static let anonymous = MAP_ANONYMOUS
+    #endif
+}

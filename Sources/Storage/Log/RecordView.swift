@@ -1,0 +1,139 @@
+package import GrepvineDistCore
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// A zero-copy view of a record encoded in `RecordLayout`. A view from a store is valid until the
+/// next mutation; a view from a snapshot is valid while the snapshot is retained.
+package struct RecordView {
+    /// The address of the record's header. Need not be aligned.
+    package let start: UnsafeRawPointer
+
+    /// Creates a view of a record that is known to be valid. Use `validated` for untrusted bytes.
+    package init(start: UnsafeRawPointer) { self.start = start }
+
+    @inline(__always)
+    private func load<Field: FixedWidthInteger & BitwiseCopyable>(
+        _ offset: Int, as field: Field.Type
+    ) -> Field {
+        Field(littleEndian: start.loadUnaligned(fromByteOffset: offset, as: field))
+    }
+
+    package var checksum: UInt32 { load(RecordLayout.checksum, as: UInt32.self) }
+    package var keyLength: Int { Int(load(RecordLayout.keyLength, as: UInt16.self)) }
+    package var valueLength: Int { Int(load(RecordLayout.valueLength, as: UInt32.self)) }
+
+    var flags: UInt16 { load(RecordLayout.flags, as: UInt16.self) }
+
+    package var isTombstone: Bool { flags & RecordLayout.isTombstone != 0 }
+
+    package var kind: RecordKind { isTombstone ? .tombstone : .value }
+
+    package var contentType: ContentType {
+        ContentType(rawValue: load(RecordLayout.contentType, as: UInt8.self))
+    }
+
+    package var partition: Partition { RecordLayout.partition(flags) }
+
+    package var clock: HybridClock {
+        HybridClock(rawValue: load(RecordLayout.clock, as: UInt64.self))
+    }
+
+    package var version: Version {
+        Version(clock: clock, origin: load(RecordLayout.origin, as: UInt64.self))
+    }
+
+    /// The expiry time in milliseconds since the Unix epoch; 0 if the record never expires.
+    @inline(__always)
+    var expiryMilliseconds: Int64 { expires ? load(keyEnd, as: Int64.self) : 0 }
+
+    private var expires: Bool { flags & RecordLayout.expires != 0 }
+
+    /// The offset just past the key, where the expiry or the value starts.
+    private var keyEnd: Int { RecordLayout.headerSize + keyLength }
+
+    /// The offset of the value from the start of the record.
+    @inline(__always)
+    package var valueStart: Int {
+        keyEnd + Int((flags & RecordLayout.expires) / RecordLayout.expires) * 8
+    }
+
+    package var expiry: WallTime? {
+        let milliseconds = expiryMilliseconds
+        return milliseconds == 0 ? nil : WallTime(milliseconds: milliseconds)
+    }
+
+    package func isExpired(at time: WallTime) -> Bool {
+        let milliseconds = expiryMilliseconds
+        return milliseconds != 0 && milliseconds <= time.milliseconds
+    }
+
+    /// Returns whether the record is a value that has not expired at `time`.
+    package func isLive(at time: WallTime) -> Bool { !isTombstone && !isExpired(at: time) }
+
+    /// Whether the record is a value with an expiry, and so a candidate for the expiry scan.
+    var isExpiring: Bool { !isTombstone && expiryMilliseconds != 0 }
+
+    package var key: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: start + RecordLayout.headerSize, count: keyLength)
+    }
+
+    /// The value's bytes. Reading a cold value blocks on the disk unless it is in the page cache.
+    package var value: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(
+            start: fullRecordStart + valueStart, count: valueLength)
+    }
+
+    /// The size of the full record in bytes, including its newline and padding.
+    package var size: Int {
+        RecordLayout.size(keyLength: keyLength, valueLength: valueLength, expires: expires)
+    }
+
+    /// The full encoded record, as it is stored, sent to peers and written to the log.
+    package var encoded: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: fullRecordStart, count: size)
+    }
+
+    /// The start of the full record, which for a stub is in a cold segment.
+    @inline(__always)
+    private var fullRecordStart: UnsafeRawPointer { isStub ? coldRecord.start : start }
+
+    /// An owned copy of the record, which remains valid after the view's bytes are freed.
+    package var record: Record {
+        Record(
+            key: Key(Array(key)), version: version, kind: kind, expiry: expiry,
+            contentType: contentType, value: Array(value))
+    }
+
+    /// Returns whether this record's key sorts before the other's in bytewise order.
+    package func precedes(_ other: RecordView) -> Bool {
+        let (left, right) = (key, other.key)
+        guard let first = left.baseAddress, let second = right.baseAddress else { return false }
+        let order = memcmp(first, second, min(left.count, right.count))
+        return order == 0 ? left.count < right.count : order < 0
+    }
+
+    func hasValue(_ other: UnsafeRawBufferPointer) -> Bool {
+        guard valueLength == other.count else { return false }
+        guard let own = value.baseAddress, let bytes = other.baseAddress else { return true }
+        return memcmp(own, bytes, other.count) == 0
+    }
+
+    @inline(__always)
+    package func hasKey(_ other: UnsafeRawBufferPointer) -> Bool {
+        guard keyLength == other.count, let bytes = other.baseAddress else { return false }
+        let own = start + RecordLayout.headerSize
+        guard (8...32).contains(other.count) else { return memcmp(own, bytes, other.count) == 0 }
+        // Compare four overlapping words. `memcmp` would read past the key, into a cache line that
+        // was not prefetched.
+        let last = other.count - 8
+        func difference(_ offset: Int) -> UInt64 {
+            own.loadUnaligned(fromByteOffset: min(offset, last), as: UInt64.self)
+                ^ bytes.loadUnaligned(fromByteOffset: min(offset, last), as: UInt64.self)
+        }
+        return difference(0) | difference(8) | difference(16) | difference(24) == 0
+    }
+}

@@ -1,0 +1,83 @@
+/// A point-in-time view of one segment that any thread can read without locking.
+///
+/// The segment stays mapped while the snapshot is retained. Snapshots taken together contain each
+/// key of the store exactly once, regardless of later compaction.
+package struct SegmentSnapshot: Sendable {
+    private let segment: MemorySegment
+    /// The length of the record data in bytes, including dead records.
+    package let tail: Int
+    private let dead: DeadRecordBitmap
+    /// The segment's search index, if any. It covers a prefix of the segment that may end before
+    /// the tail.
+    package let index: SearchIndex?
+    /// The segment's serial number, unique within the store.
+    package let serial: UInt64
+    /// Whether the segment is read from disk, where it may have been corrupted.
+    package let isCold: Bool
+
+    init(
+        segment: MemorySegment, tail: Int, dead: DeadRecordBitmap, index: SearchIndex?,
+        serial: UInt64, isCold: Bool
+    ) {
+        self.segment = segment
+        self.tail = tail
+        self.dead = dead
+        self.index = index
+        self.serial = serial
+        self.isCold = isCold
+    }
+
+    /// Returns whether both snapshots show the same segment with the same live records.
+    package func hasSameRecords(as other: SegmentSnapshot) -> Bool {
+        segment === other.segment && tail == other.tail && dead == other.dead
+    }
+
+    /// This snapshot without its index, for a search that must scan every record.
+    package var withoutIndex: SegmentSnapshot {
+        SegmentSnapshot(
+            segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold)
+    }
+
+    /// The encoded records up to the tail, including headers. Valid while the snapshot is retained.
+    package var bytes: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: segment.base, count: tail)
+    }
+
+    /// Returns the record that starts at `offset`. If disk corruption has made its length unknown,
+    /// returns a sentinel tombstone that extends past the end of the segment.
+    package func record(at offset: Int) -> RecordView {
+        precondition(
+            offset >= 0 && offset < tail,
+            "record offset \(offset) is outside the segment's \(tail) bytes")
+        let record = RecordView(start: UnsafeRawPointer(segment.base + offset))
+        guard !isCold || record.hasPlausibleHeader && record.size <= tail - offset else {
+            return .corruptSentinel
+        }
+        return record
+    }
+
+    /// Returns whether a record is intact. Records in memory are trusted; cold records must pass
+    /// their checksum.
+    package func isIntact(_ record: RecordView) -> Bool {
+        !isCold || !record.isCorruptSentinel && record.hasValidChecksum
+    }
+
+    package func isDead(at offset: Int) -> Bool { dead.contains(offset) }
+
+    /// Visits the live records in append order from `offset`, which is 0 or the result of an
+    /// earlier call, until `body` returns false. Returns the offset to resume at, which is at least
+    /// `tail` at the end. Every value is followed by at least 64 readable bytes.
+    @discardableResult
+    package func forEachRecord(from offset: Int = 0, _ body: (RecordView) -> Bool) -> Int {
+        withExtendedLifetime(segment) {
+            var position = offset
+            while position < tail {
+                let record = record(at: position)
+                let isDead = dead.contains(position)
+                position += record.size
+                if !isDead, !body(record) { break }
+            }
+            return position
+        }
+    }
+}

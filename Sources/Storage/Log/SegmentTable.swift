@@ -1,0 +1,432 @@
+/// The segments of a store, indexed by number. Allocates record space, tracks dead records, frees
+/// segments and accounts for their memory.
+///
+/// `@unchecked Sendable`: the table is the sole owner of its memory and is noncopyable.
+struct SegmentTable: ~Copyable, @unchecked Sendable {
+    private(set) var states = [SegmentState()]
+    private(set) var bases = SegmentBases(pointers: .allocate(capacity: 64))
+    private var basesCapacity = 64
+    private var freeNumbers: [Int] = []
+    /// The number of the open segment of each `SegmentQueue`; 0 for none.
+    private var open = InlineArray<4, Int>(repeating: 0)
+    /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
+    private var spare: MemorySegment?
+    /// The number of `releaseIdleSpare` calls since a segment last became the spare.
+    private var spareAge = 0
+    private let maxSegmentSize: Int
+    private let firstSegmentSize: Int
+
+    private(set) var count = 0
+    /// The total and dead bytes of segments spilled to disk. The other byte counters cover memory
+    /// only.
+    private(set) var cold = (bytes: 0, dead: 0)
+    /// The bytes of all records in memory segments, live or dead.
+    private(set) var usedBytes = 0
+    private(set) var deadBytes = 0
+    /// The bytes mapped for memory segments, including the spare.
+    private(set) var mappedBytes = 0
+    /// The bytes used by dead-record bitmaps.
+    private(set) var bitmapBytes = 0
+    /// The bytes of live and dead records in sealed segments, which are the ones eligible for
+    /// compaction.
+    private(set) var sealedBytes = 0
+    private(set) var sealedDeadBytes = 0
+    /// The number of sealed segments that are more than half dead.
+    private(set) var mostlyDeadCount = 0
+    /// The bytes of memory used by search indexes.
+    private(set) var searchIndexBytes = 0
+    private var lastSerial: UInt64 = 0
+    /// The write-ahead log; nil if the store is not persistent.
+    private(set) var segmentLog: (any SegmentLog)?
+    private var isPersistent = false
+    /// The numbers of the segments with bytes not yet passed to the log.
+    private var unpersisted: [Int] = []
+    /// The serial numbers of freed segments that may be deleted from the log.
+    private(set) var freed: [UInt64] = []
+    private var lastQueuePosition: UInt64 = 0
+    /// The huge page that appends will reach next, until the caller takes it for prefaulting.
+    var upcoming: UpcomingHugePage?
+
+    init(maxSegmentSize: Int, firstSegmentSize: Int) {
+        self.maxSegmentSize = maxSegmentSize
+        self.firstSegmentSize = min(firstSegmentSize, maxSegmentSize)
+        bases.pointers.initialize(repeating: nil, count: basesCapacity)
+    }
+
+    deinit { bases.pointers.deallocate() }
+
+    /// Records larger than this get a dedicated segment, so that sealing a segment wastes little
+    /// space.
+    private var maxSharedRecordSize: Int { maxSegmentSize / 8 }
+
+    /// Prefetches the bitmap word that `markDead` will write.
+    @inline(__always)
+    func prefetchDeadBit(of address: RecordAddress) {
+        states[address.segment].dead.prefetch(address.offset)
+    }
+
+    /// Returns the bytes that `append` would have to map for a record of `size` bytes; usually 0.
+    func bytesToMap(for size: Int) -> Int {
+        if size <= maxSharedRecordSize {
+            let number = open[SegmentQueue.new.rawValue]
+            if number != 0, states[number].tail + size <= states[number].capacity { return 0 }
+            if let spare, spare.capacity >= size { return 0 }
+        }
+        return MemorySegment.footprint(of: newSegmentSize(for: size))
+    }
+
+    /// Allocates space for a record of `size` bytes; nil if memory or log space is exhausted.
+    mutating func append(_ size: Int, to queue: SegmentQueue = .new) -> RecordAddress? {
+        if size > maxSharedRecordSize {
+            guard let number = add(MemorySegment(bytes: newSegmentSize(for: size)), queue) else {
+                return nil
+            }
+            return allocate(size, from: number)
+        }
+        let number = open[queue.rawValue]
+        if number != 0, states[number].tail + size <= states[number].capacity {
+            return allocate(size, from: number)
+        }
+        guard let number = openNext(for: size, queue) else { return nil }
+        return allocate(size, from: number)
+    }
+
+    /// Moves a segment to the back of the main queue after a complete eviction scan.
+    mutating func moveToMainQueue(_ number: Int) {
+        lastQueuePosition += 1
+        states[number].queue = .main
+        states[number].queuePosition = lastQueuePosition
+    }
+
+    /// Returns whether the record at `address` can be overwritten in place, which requires that no
+    /// snapshot, log copy or search index depends on its bytes. If so, counts `size` bytes as
+    /// overwritten.
+    mutating func prepareOverwrite(_ address: RecordAddress, _ size: Int) -> Bool {
+        let number = address.segment
+        guard !isPersistent, isKnownUniquelyReferenced(&states[number].segment),
+            address.offset >= states[number].searchIndex?.covered ?? 0
+        else { return false }
+        states[number].indexing.overwritten += size
+        return true
+    }
+
+    /// Marks the record at `address` as dead. Frees a sealed segment when its last record dies, and
+    /// returns whether it did.
+    mutating func markDead(_ address: RecordAddress, _ size: Int) -> Bool {
+        let number = address.segment
+        guard !states[number].isCold else { return markDeadOnDisk(address, size) }
+        let wasMostlyDead = states[number].isMostlyDead
+        states[number].deadBytes += size
+        deadBytes += size
+        if !states[number].isOpen {
+            sealedDeadBytes += size
+            if !wasMostlyDead, states[number].isMostlyDead { mostlyDeadCount += 1 }
+            if states[number].deadBytes == states[number].tail {
+                free(number)
+                return true
+            }
+        }
+        bitmapBytes += states[number].dead.insert(
+            address.offset, capacity: states[number].capacity)
+        return false
+    }
+
+    private mutating func markDeadOnDisk(_ address: RecordAddress, _ size: Int) -> Bool {
+        let number = address.segment
+        states[number].deadBytes += size
+        cold.dead += size
+        guard states[number].deadBytes < states[number].tail else {
+            free(number)
+            return true
+        }
+        bitmapBytes += states[number].dead.insert(
+            address.offset, capacity: states[number].capacity)
+        return false
+    }
+
+    func deadBytes(of number: Int) -> (bytes: Int, isMost: Bool) {
+        (states[number].deadBytes, states[number].isMostlyDead)
+    }
+
+    /// Returns the sealed segment with the highest share of dead bytes, among either cold or memory
+    /// segments; nil if none has dead bytes. `other`, the segment being scanned for eviction, is
+    /// skipped.
+    func bestCompactionVictim(excluding other: Int, isCold: Bool) -> Int? {
+        var best: Int?
+        for number in states.indices
+        where !states[number].isOpen && states[number].deadBytes > 0 && number != other
+            && states[number].isCold == isCold
+        {
+            guard let current = best else {
+                best = number
+                continue
+            }
+            let (left, right) = (states[number], states[current])
+            if left.deadBytes * right.tail > right.deadBytes * left.tail { best = number }
+        }
+        return best
+    }
+
+    func snapshot() -> [SegmentSnapshot] {
+        states.compactMap { state in
+            guard let segment = state.segment, state.queue != .stubs, state.deadBytes < state.tail
+            else { return nil }
+            return SegmentSnapshot(
+                segment: segment, tail: state.tail, dead: state.dead, index: state.searchIndex,
+                serial: state.serial, isCold: state.isCold)
+        }
+    }
+
+    /// Modifies a segment's search indexing state.
+    mutating func update(_ number: Int, _ change: (inout IndexingState) -> Void) {
+        change(&states[number].indexing)
+    }
+
+    /// Sets a segment's search index, replacing any previous one.
+    mutating func attach(_ index: SearchIndex, to number: Int) {
+        searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
+        states[number].searchIndex = index
+    }
+
+    mutating func removeAll() {
+        if isPersistent { freed += states.filter { $0.holdsFullRecords }.map(\.serial) }
+        unpersisted = []
+        states = [SegmentState()]
+        bases.pointers.update(repeating: nil, count: basesCapacity)
+        freeNumbers = []
+        spare = nil
+        open = InlineArray(repeating: 0)
+        cold = (0, 0)
+        (count, usedBytes, deadBytes, mappedBytes) = (0, 0, 0, 0)
+        (bitmapBytes, sealedBytes, sealedDeadBytes, mostlyDeadCount) = (0, 0, 0, 0)
+        searchIndexBytes = 0
+    }
+
+    private mutating func allocate(_ size: Int, from number: Int) -> RecordAddress {
+        let offset = states[number].tail
+        if isPersistent, !states[number].hasUnpersistedBytes, states[number].queue != .stubs {
+            states[number].hasUnpersistedBytes = true
+            unpersisted.append(number)
+        }
+        states[number].tail += size
+        let start = bases.pointer(RecordAddress(segment: number, offset: offset))
+        if let page = UpcomingHugePage(
+            appending: size, at: start, remaining: states[number].capacity - offset)
+        {
+            upcoming = page
+        }
+        usedBytes += size
+        if !states[number].isOpen { sealedBytes += size }
+        return RecordAddress(segment: number, offset: offset)
+    }
+
+    /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
+    /// small store uses little memory.
+    private func newSegmentSize(for size: Int) -> Int {
+        let minSize = size + MemorySegment.padding
+        return size > maxSharedRecordSize
+            ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
+    }
+
+    private mutating func openNext(for size: Int, _ queue: SegmentQueue) -> Int? {
+        let segment: MemorySegment?
+        if let spare, spare.capacity >= size {
+            segment = spare
+            mappedBytes -= spare.footprint
+            self.spare = nil
+        } else {
+            segment = MemorySegment(bytes: newSegmentSize(for: size))
+        }
+        // On a nearly full disk, fall back to a small segment, which is enough for deletes.
+        let minSize = max(size + MemorySegment.padding, firstSegmentSize)
+        guard
+            let number = add(segment, queue)
+                ?? (isPersistent ? add(MemorySegment(bytes: minSize), queue) : nil)
+        else { return nil }
+        seal(open[queue.rawValue])
+        open[queue.rawValue] = number
+        states[number].isOpen = true
+        return number
+    }
+
+    private mutating func seal(_ number: Int) {
+        guard number != 0 else { return }
+        states[number].isOpen = false
+        sealedBytes += states[number].tail
+        sealedDeadBytes += states[number].deadBytes
+        if states[number].isMostlyDead { mostlyDeadCount += 1 }
+        if states[number].deadBytes == states[number].tail { free(number) }
+    }
+
+    private mutating func add(_ segment: MemorySegment?, _ queue: SegmentQueue) -> Int? {
+        guard let segment else { return nil }
+        lastSerial += 1
+        guard queue == .stubs || segmentLog?.begin(lastSerial, segment) ?? true else { return nil }
+        return add(segment, lastSerial, queue)
+    }
+
+    private mutating func add(
+        _ segment: MemorySegment, _ serial: UInt64, _ queue: SegmentQueue
+    ) -> Int? {
+        let number = freeNumbers.popLast() ?? states.count
+        guard number < RecordAddress.maxSegments else { return nil }
+        if number == states.count {
+            states.append(SegmentState())
+            if number == basesCapacity { growBases() }
+        }
+        lastQueuePosition += 1
+        states[number].queuePosition = lastQueuePosition
+        states[number].segment = segment
+        states[number].capacity = segment.capacity
+        states[number].serial = serial
+        states[number].queue = queue
+        bases.pointers[number] = segment.base
+        mappedBytes += segment.footprint
+        count += 1
+        return number
+    }
+
+    private mutating func growBases() {
+        let grown = UnsafeMutablePointer<UnsafeMutableRawPointer?>.allocate(
+            capacity: 2 * basesCapacity)
+        grown.moveInitialize(from: bases.pointers, count: basesCapacity)
+        (grown + basesCapacity).initialize(repeating: nil, count: basesCapacity)
+        bases.pointers.deallocate()
+        bases = SegmentBases(pointers: grown)
+        basesCapacity *= 2
+    }
+
+    private mutating func free(_ number: Int) {
+        var state = SegmentState()
+        swap(&state, &states[number])
+        if isPersistent, state.holdsFullRecords { freed.append(state.serial) }
+        bases.pointers[number] = nil
+        freeNumbers.append(number)
+        count -= 1
+        bitmapBytes -= state.dead.bytes
+        searchIndexBytes -= state.searchIndex?.footprint ?? 0
+        guard !state.isCold else {
+            cold.bytes -= state.tail
+            cold.dead -= state.deadBytes
+            return
+        }
+        usedBytes -= state.tail
+        deadBytes -= state.deadBytes
+        sealedBytes -= state.tail
+        sealedDeadBytes -= state.deadBytes
+        mostlyDeadCount -= 1
+        mappedBytes -= state.segment?.footprint ?? 0
+        retainAsSpare(&state.segment)
+    }
+
+    /// Retains a freed segment as the spare if it is full-sized and no snapshot references it.
+    private mutating func retainAsSpare(_ segment: inout MemorySegment?) {
+        guard spare == nil, isKnownUniquelyReferenced(&segment), let segment,
+            segment.footprint == MemorySegment.footprint(of: maxSegmentSize)
+        else { return }
+        spare = segment
+        spareAge = 0
+        mappedBytes += segment.footprint
+    }
+
+    /// Releases the spare segment about five seconds after it was retained, along with the unused
+    /// pages of open segments, which may have been the spare. Call about ten times per second.
+    mutating func releaseIdleSpare() {
+        spareAge += 1
+        guard spareAge == 51 else { return }
+        for state in states where state.isOpen { state.segment?.releasePages(behind: state.tail) }
+        guard let spare else { return }
+        mappedBytes -= spare.footprint
+        self.spare = nil
+    }
+}
+
+/// Persistence of segments in the write-ahead log (`SegmentLog`).
+extension SegmentTable {
+    mutating func persist(with segmentLog: any SegmentLog) {
+        self.segmentLog = segmentLog
+        isPersistent = true
+    }
+
+    mutating func inheritLog(freed: [UInt64], next: UInt64) {
+        self.freed += freed
+        lastSerial = max(lastSerial, next - 1)
+    }
+
+    var hasUnpersisted: Bool { !unpersisted.isEmpty }
+
+    /// Passes all bytes not yet written to the log to `body`, and marks them as persisted.
+    mutating func drainUnpersisted(
+        _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
+    ) {
+        for number in unpersisted where !states[number].isFree && states[number].hasUnpersistedBytes
+        {
+            let (start, end) = (states[number].persistedOffset, states[number].tail)
+            let bytes = UnsafeRawBufferPointer(
+                start: bases.pointers[number].unsafelyUnwrapped + start, count: end - start)
+            if end > start { body(states[number].serial, start, bytes) }
+            states[number].persistedOffset = end
+            states[number].hasUnpersistedBytes = false
+        }
+        unpersisted.removeAll(keepingCapacity: true)
+    }
+
+    mutating func takeFreed() -> [UInt64] {
+        defer { freed = [] }
+        return freed
+    }
+
+    var deadRecords: [UInt64: DeadRecordBitmap] {
+        var dead: [UInt64: DeadRecordBitmap] = [:]
+        for state in states where state.holdsFullRecords { dead[state.serial] = state.dead }
+        return dead
+    }
+
+    /// The serial number that the next segment will get.
+    var nextSerial: UInt64 { lastSerial + 1 }
+
+    /// Spills a sealed segment to disk and releases its memory. The index must refer to its records
+    /// only through stubs. Returns false if the segment has unpersisted bytes or the log cannot map
+    /// it.
+    mutating func spill(_ number: Int) -> Bool {
+        let state = states[number]
+        guard let segmentLog, let segment = state.segment, !state.isOpen,
+            !state.hasUnpersistedBytes,
+            segmentLog.spill(state.serial, segment)
+        else { return false }
+        mappedBytes -= segment.footprint
+        usedBytes -= state.tail
+        deadBytes -= state.deadBytes
+        sealedBytes -= state.tail
+        sealedDeadBytes -= state.deadBytes
+        if state.isMostlyDead { mostlyDeadCount -= 1 }
+        states[number].isCold = true
+        cold.bytes += state.tail
+        cold.dead += state.deadBytes
+        return true
+    }
+
+    /// Adds a sealed segment that a previous boot persisted. Returns its number; nil if segment
+    /// numbers are exhausted.
+    mutating func adopt(_ persisted: PersistedSegment) -> Int? {
+        lastSerial = max(lastSerial, persisted.serial)
+        guard let number = add(persisted.segment, persisted.serial, .main) else { return nil }
+        states[number].tail = persisted.tail
+        states[number].persistedOffset = persisted.tail
+        guard !persisted.isCold else {
+            mappedBytes -= persisted.segment.footprint
+            states[number].isCold = true
+            cold.bytes += persisted.tail
+            return number
+        }
+        usedBytes += persisted.tail
+        sealedBytes += persisted.tail
+        return number
+    }
+
+    /// Marks a persisted segment that was not adopted for deletion from the log.
+    mutating func discard(_ serial: UInt64) {
+        lastSerial = max(lastSerial, serial)
+        freed.append(serial)
+    }
+}

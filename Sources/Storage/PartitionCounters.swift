@@ -1,0 +1,48 @@
+import GrepvineDistCore
+
+/// The digest and record counters of one partition, updated on every insertion and removal.
+struct PartitionCounters {
+    var digest = PartitionDigest.empty
+    var values = 0
+    /// The number of values that are chunks of chunked collections.
+    var chunks = 0
+    /// The number of values in databases other than 0 (`Database`).
+    var otherDatabaseValues = 0
+    /// The number of values whose records exceed `largeRecordThreshold` bytes.
+    var largeValues = 0
+    var tombstones = 0
+    var tombstoneBytes = 0
+    var expiring = 0
+    /// A lower bound on the expiry times of the partition's values, recomputed by the expiry scan.
+    var earliestExpiry = Int64.max
+    /// A lower bound on the purge horizon at which any of the partition's tombstones can be purged,
+    /// recomputed by each purge.
+    var earliestPurge = UInt64.max
+
+    private static let largeRecordThreshold = 4 << 10
+
+    mutating func add(_ isTombstone: Bool, _ expiry: Int64, _ clock: HybridClock, _ size: Int) {
+        if isTombstone {
+            tombstones += 1
+            tombstoneBytes += size
+            earliestPurge = min(earliestPurge, HybridClock.minPurgeHorizon(clock, expiry).rawValue)
+        } else {
+            values += 1
+            if size > Self.largeRecordThreshold { largeValues += 1 }
+            guard expiry != 0 else { return }
+            expiring += 1
+            earliestExpiry = min(earliestExpiry, expiry)
+        }
+    }
+
+    mutating func remove(_ isTombstone: Bool, _ expiry: Int64, _ size: Int) {
+        if isTombstone {
+            tombstones -= 1
+            tombstoneBytes -= size
+        } else {
+            values -= 1
+            if size > Self.largeRecordThreshold { largeValues -= 1 }
+            if expiry != 0 { expiring -= 1 }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+package import GrepvineDistCore
+
+/// A keyring change together with the secret key that it adds, if any. The command line encrypts it
+/// into a `KeyringEnvelope`.
+package struct KeyringChangePayload: Hashable, Sendable {
+    package var change: KeyringChange
+    /// The secret key to add; nil for other changes.
+    package var addedKey: SecretKey?
+
+    package init(_ change: KeyringChange, adding key: SecretKey? = nil) {
+        self.change = change
+        addedKey = key
+    }
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: 64)
+        switch change.operation {
+        case .add: writer.write(UInt8(1))
+        case .use: writer.write(UInt8(2))
+        case .remove: writer.write(UInt8(3))
+        }
+        writer.write(UInt8(change.isForced ? 1 : 0))
+        writer.write(change.expectedVersion.number)
+        writer.write(change.expectedVersion.tag)
+        switch change.operation {
+        case .add(let id), .use(let id), .remove(let id): writer.write(id.rawValue)
+        }
+        writer.write(raw: addedKey?.bytes ?? [])
+        return writer.bytes
+    }
+
+    package init?(_ content: ArraySlice<UInt8>) {
+        var reader = ByteReader(content)
+        guard let kind = reader.readUInt8(), let force = reader.readUInt8(), force <= 1,
+            let number = reader.readUInt64(), let tag = reader.readUInt64(),
+            let keyID = reader.readUInt32(), let rest = reader.read(count: reader.remaining)
+        else { return nil }
+        let id = KeyID(rawValue: keyID)
+        let operation: KeyringChange.Operation
+        switch (kind, rest.isEmpty) {
+        case (1, false):
+            guard let key = SecretKey(rest), key.id == id else { return nil }
+            addedKey = key
+            operation = .add(id)
+        case (2, true): operation = .use(id)
+        case (3, true): operation = .remove(id)
+        default: return nil
+        }
+        change = KeyringChange(
+            operation, expectedVersion: Keyring.Version(number: number, tag: tag),
+            isForced: force == 1)
+    }
+}
+
+/// A keyring together with its secret keys, as exchanged between nodes and persisted on disk.
+package struct KeyringMaterial: Hashable, Sendable {
+    package let ring: Keyring
+    /// The secret keys, in the order of `ring.keys`.
+    package let keys: [SecretKey]
+
+    /// Returns nil unless the IDs of `keys` equal `ring.keys`, in order.
+    package init?(_ ring: Keyring, _ keys: [SecretKey]) {
+        guard ring.keys == keys.map(\.id) else { return nil }
+        self.ring = ring
+        self.keys = keys
+    }
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: 128)
+        writer.write(ring.version.number)
+        writer.write(ring.primary.rawValue)
+        for key in keys { writer.write(raw: key.bytes) }
+        return writer.bytes
+    }
+
+    package init?(_ content: ArraySlice<UInt8>) {
+        var reader = ByteReader(content)
+        guard let number = reader.readUInt64(), let primary = reader.readUInt32(),
+            reader.remaining <= Keyring.capacity * SecretKey.size
+        else { return nil }
+        var keys: [SecretKey] = []
+        while reader.remaining > 0 {
+            guard let bytes = reader.read(count: SecretKey.size), let key = SecretKey(bytes) else {
+                return nil
+            }
+            keys.append(key)
+        }
+        let keyID = KeyID(rawValue: primary)
+        guard let ring = Keyring(number: number, keys: keys.map(\.id), primary: keyID) else {
+            return nil
+        }
+        self.init(ring, keys)
+    }
+}

@@ -1,0 +1,99 @@
+package import GrepvineDistCore
+
+/// The wire tag of a `CommandReply` case. A reply is encoded as a two-element array: the tag and
+/// the payload.
+private enum ReplyTag: UInt8 {
+    case ok = 0
+    case null = 1
+    case integer = 2
+    case bytes = 3
+    case array = 4
+    case error = 5
+    case status = 6
+    case map = 7
+    case pairs = 8
+    case set = 9
+    case double = 10
+    case streams = 11
+}
+
+extension MsgpackWriter {
+    package mutating func write(_ reply: CommandReply) {
+        writeArray(count: 2)
+        switch reply {
+        case .ok: writeWithoutPayload(.ok)
+        case .null: writeWithoutPayload(.null)
+        case .integer(let number):
+            write(UInt64(ReplyTag.integer.rawValue))
+            write(number)
+        case .bytes(let bytes):
+            write(UInt64(ReplyTag.bytes.rawValue))
+            write(binary: bytes)
+        case .array(let replies): write(replies, .array)
+        case .map(let replies): write(replies, .map)
+        case .pairs(let replies): write(replies, .pairs)
+        case .streams(let replies): write(replies, .streams)
+        case .set(let replies): write(replies, .set)
+        case .double(let number):
+            write(UInt64(ReplyTag.double.rawValue))
+            write(number.bitPattern)
+        case .error(let text):
+            write(UInt64(ReplyTag.error.rawValue))
+            write(text)
+        case .status(let text):
+            write(UInt64(ReplyTag.status.rawValue))
+            write(text)
+        }
+    }
+
+    private mutating func write(_ replies: [CommandReply], _ tag: ReplyTag) {
+        write(UInt64(tag.rawValue))
+        writeArray(count: replies.count)
+        for reply in replies { write(reply) }
+    }
+
+    private mutating func writeWithoutPayload(_ tag: ReplyTag) {
+        write(UInt64(tag.rawValue))
+        writeNil()
+    }
+}
+
+extension MsgpackReader {
+    /// The maximum nesting depth of a reply.
+    private static let maxReplyDepth = 8
+
+    package mutating func readCommandReply() throws(MsgpackError) -> CommandReply {
+        try readCommandReply(depth: 0)
+    }
+
+    private mutating func readCommandReply(depth: Int) throws(MsgpackError) -> CommandReply {
+        try enterArray(2)
+        guard depth < Self.maxReplyDepth, let tag = ReplyTag(rawValue: try readUInt8()) else {
+            throw .invalid("a command reply")
+        }
+        switch tag {
+        case .ok:
+            try readNil()
+            return .ok
+        case .null:
+            try readNil()
+            return .null
+        case .integer: return .integer(try readInt())
+        case .bytes: return .bytes(try readBytes())
+        case .error: return .error(try readString())
+        case .status: return .status(try readString())
+        case .double: return .double(Double(bitPattern: try readUInt()))
+        case .array: return .array(try readReplies(depth))
+        case .map: return .map(try readReplies(depth))
+        case .pairs: return .pairs(try readReplies(depth))
+        case .streams: return .streams(try readReplies(depth))
+        case .set: return .set(try readReplies(depth))
+        }
+    }
+
+    private mutating func readReplies(_ depth: Int) throws(MsgpackError) -> [CommandReply] {
+        try readList { (reader) throws(MsgpackError) in
+            try reader.readCommandReply(depth: depth + 1)
+        }
+    }
+}

@@ -1,0 +1,70 @@
+import GrepvineClient
+import GrepvineDistCore
+
+/// Creates a cluster client from a command's flags and keeps it open for the duration of a closure.
+struct ClientFactory: Sendable {
+    private var configuration: ClientConfiguration
+
+    init(_ values: ResolvedSettings, name: String) {
+        configuration = ClientConfiguration(seeds: values.addresses("server"))
+        configuration.name = "grepvine \(name)"
+        switch name {
+        case "grep", "keys", "backup create": configuration.grepTimeout = values.duration("timeout")
+        // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
+        case "await-sync": break
+        default: configuration.timeout = values.duration("timeout")
+        }
+    }
+
+    /// A copy whose clients proxy every request through the first seed.
+    var proxied: ClientFactory {
+        var copy = self
+        if let first = configuration.seeds.first { copy.configuration.routing = .proxy(first) }
+        return copy
+    }
+
+    /// Returns a copy whose frame size limit is large enough for values of `bytes` bytes.
+    func allowingValueSize(_ bytes: Int) -> ClientFactory {
+        var copy = self
+        copy.configuration.maxFrame = max(configuration.maxFrame, bytes + 1 << 20)
+        return copy
+    }
+
+    /// Runs `body` with a new client. A client error is rethrown as a `CommandError`.
+    func use<Value>(_ body: (Client) async throws -> Value) async throws -> Value {
+        do {
+            return try await withClient(configuration, body)
+        } catch let failure as Failure {
+            throw commandError(failure)
+        }
+    }
+
+    func commandError(_ failure: Failure) -> CommandError {
+        diagnoseUnreachable(failure) ?? CommandError(failure)
+    }
+
+    /// Probes up to three seeds after a connection failure and reports what listens there. Returns
+    /// nil for other failures, or if a seed may be a Grepvine node.
+    private func diagnoseUnreachable(_ failure: Failure) -> CommandError? {
+        let codes: [Failure.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
+        guard failure.isDefinite, codes.contains(failure.code) else { return nil }
+        let probes = configuration.seeds.prefix(3).map { ($0, PortProbe.probe(at: $0)) }
+        guard !probes.contains(where: { $0.1 == .unknown }) else { return nil }
+        return CommandError(PortProbe.message(probes), .unreachable)
+    }
+}
+
+extension CommandError {
+    /// A failure for the terminal. The message says so if the request may have been applied.
+    init(_ failure: Failure) {
+        let message = failure.isDefinite ? failure.message : failure.indefinite.message
+        let isUnreachable = failure.code == .disconnected || failure.code == .unreachable
+        self.init(
+            "\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)
+    }
+}
+
+extension Invocation {
+    var cluster: ClientFactory { ClientFactory(values, name: command.name) }
+    var key: Key { Key(arguments[0].bytes) }
+}

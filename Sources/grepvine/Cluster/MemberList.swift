@@ -1,0 +1,45 @@
+import GrepvineClient
+import GrepvineDistCore
+
+/// The nodes known to gossip, split into cluster members and live non-members. A non-member is
+/// waiting to join or has a misspelled name, and does not affect the cluster's health.
+struct MemberList: Sendable {
+    let topology: Topology
+    let members: [MemberStatus]
+    let nonMembers: [MemberStatus]
+
+    init(_ topology: Topology, _ statuses: [MemberStatus]) {
+        self.topology = topology
+        let ids = Set(topology.members.map(\.id))
+        members = statuses.filter { ids.contains($0.id) }
+        nonMembers = statuses.filter { status in
+            !ids.contains(status.id) && [.alive, .suspect].contains(status.liveness)
+        }
+    }
+
+    static func fetch(_ client: Client) async throws(Failure) -> MemberList {
+        MemberList(try await client.topology(), try await client.members())
+    }
+
+    /// One warning for each non-member.
+    var warnings: [String] {
+        nonMembers.map {
+            "skipped \($0.name) at \($0.address), which is not a member of the cluster"
+        }
+    }
+}
+
+/// Limits progress messages to one per second and suppresses repeats.
+struct ProgressThrottle {
+    private var last = ""
+    private var next = Duration.zero
+
+    /// Returns `text` if it has changed and is due to be shown. `elapsed` is the time since the
+    /// start.
+    mutating func textIfDue(_ text: String, at elapsed: Duration) -> String? {
+        guard text != last, elapsed >= next else { return nil }
+        last = text
+        next = elapsed + .seconds(1)
+        return text
+    }
+}

@@ -1,0 +1,46 @@
+import Glibc
+
+/// A command-line argument or environment value as raw bytes (any except NUL). Keys, values and
+/// file names need not be UTF-8, so the bytes are preserved exactly.
+struct RawArgument: Hashable, Sendable {
+    let bytes: [UInt8]
+
+    init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+    init(_ text: some StringProtocol) { bytes = Array(text.utf8) }
+
+    /// Copies a NUL-terminated C string.
+    init(pointer: UnsafePointer<CChar>) {
+        bytes = Array(UnsafeRawBufferPointer(start: pointer, count: strlen(pointer)))
+    }
+
+    /// The argument as a string; nil if it is not valid UTF-8.
+    var text: String? { String(validating: bytes, as: UTF8.self) }
+
+    var isEmpty: Bool { bytes.isEmpty }
+
+    func hasPrefix(_ text: String) -> Bool { bytes.starts(with: text.utf8) }
+
+    func dropFirst(_ count: Int) -> RawArgument { RawArgument(Array(bytes.dropFirst(count))) }
+}
+
+extension RawArgument: ExpressibleByStringInterpolation, CustomStringConvertible {
+    init(stringLiteral text: String) { self.init(text) }
+
+    /// The argument for use in messages, with invalid UTF-8 replaced by U+FFFD.
+    var description: String { String(decoding: bytes, as: UTF8.self) }
+}
+
+extension [RawArgument] {
+    /// The arguments of this process, without the executable's name. `CommandLine.arguments` is
+    /// avoided because it repairs invalid UTF-8, which would silently change a binary key.
+    static var ofProcess: [RawArgument] {
+        var arguments: [RawArgument] = []
+        var index = 1
+        while index < Int(CommandLine.argc), let argument = CommandLine.unsafeArgv[index] {
+            arguments.append(RawArgument(pointer: argument))
+            index += 1
+        }
+        return arguments
+    }
+}

@@ -1,0 +1,31 @@
+import FoundationEssentials
+import Glibc
+
+/// The environment variables and clocks of the running process.
+enum CurrentProcess {
+    /// The environment variables. Values are read with `getenv`, which preserves bytes that are not
+    /// UTF-8.
+    static var environment: [String: RawArgument] {
+        ProcessInfo.processInfo.environment.reduce(into: [:]) { variables, pair in
+            let bytes: UnsafeMutablePointer<CChar>? = getenv(pair.key)
+            variables[pair.key] = bytes.map { RawArgument(pointer: $0) } ?? RawArgument(pair.value)
+        }
+    }
+
+    /// Wall-clock time in milliseconds since the Unix epoch.
+    static var wallMilliseconds: Int64 {
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
+    }
+
+    /// Monotonic time in nanoseconds since an arbitrary origin.
+    static var monotonicNanoseconds: Int64 {
+        var time = timespec()
+        clock_gettime(CLOCK_MONOTONIC, &time)
+        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
+    }
+}
+
+/// The system's message for the current value of `errno`.
+var systemError: String { String(cString: strerror(errno)) }

@@ -1,0 +1,55 @@
+import Glibc
+
+/// Reads entire files into memory, up to a size limit.
+enum FileReader {
+    /// The default size limit, 512 MiB: larger than any configuration file or value.
+    static let maxFileSize = 512 << 20
+
+    static func read(_ path: RawArgument) throws(CommandError) -> [UInt8] {
+        switch read(path.bytes, limit: maxFileSize) {
+        case .success(let bytes): return bytes
+        case .failure(let readError): throw CommandError("\(path): \(readError.reason)")
+        }
+    }
+
+    /// The reason why a file could not be read.
+    struct ReadError: Error, Hashable {
+        let reason: String
+    }
+
+    /// Reads until end of file rather than trusting the reported size, because the file may be
+    /// growing.
+    static func read(_ path: [UInt8], limit: Int) -> Result<[UInt8], ReadError> {
+        let file = path.withPath { open($0, O_RDONLY | O_CLOEXEC) }
+        guard file >= 0 else { return .failure(ReadError(reason: systemError)) }
+        defer { close(file) }
+        return readAll(file, limit: limit)
+    }
+
+    static func readAll(_ file: Int32, limit: Int) -> Result<[UInt8], ReadError> {
+        var fileInfo = stat()
+        fstat(file, &fileInfo)
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(min(max(0, Int(fileInfo.st_size)), limit) + 1)
+        var chunk = [UInt8](repeating: 0, count: 64 << 10)
+        while true {
+            let count = Glibc.read(file, &chunk, chunk.count)
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else { return .failure(ReadError(reason: systemError)) }
+            if count == 0 { return .success(bytes) }
+            bytes += chunk[..<count]
+            guard bytes.count <= limit else {
+                return .failure(
+                    ReadError(
+                        reason: "file size exceeds the limit of \(ByteSizeFormat.text(limit))"))
+            }
+        }
+    }
+}
+
+extension [UInt8] {
+    /// Calls `body` with these bytes as a NUL-terminated C path. File names need not be UTF-8.
+    func withPath<Value>(_ body: (UnsafePointer<CChar>) -> Value) -> Value {
+        (self + [0]).withUnsafeBytes { body($0.assumingMemoryBound(to: CChar.self).baseAddress!) }
+    }
+}
