@@ -53,7 +53,7 @@ static void stop(lua_State *state, lua_Debug *debug) {
 
 // Passes the arguments on the stack to the Swift callback. Returns 1 if the callback pushed an
 // error message.
-static int ask(lua_State *state) {
+static int invoke_host(lua_State *state) {
     grepvine_lua *lua = owner(state);
     luaL_checkstack(state, 64, "too many arguments");
     // An allocation failure must not unwind through Swift frames, so the memory limit is lifted
@@ -81,7 +81,7 @@ static int call(lua_State *state) {
             lua_replace(state, index);
         }
     }
-    if (!ask(state)) return 1;
+    if (!invoke_host(state)) return 1;
     if (lua_toboolean(state, lua_upvalueindex(1))) return lua_error(state);
     lua_createtable(state, 0, 1);
     lua_insert(state, -2);
@@ -135,7 +135,7 @@ static int library(lua_State *state) {
     lua_pushvalue(state, lua_upvalueindex(1));
     lua_insert(state, 1);
     int count = lua_gettop(state);
-    return ask(state) ? lua_error(state) : lua_gettop(state) - count;
+    return invoke_host(state) ? lua_error(state) : lua_gettop(state) - count;
 }
 
 // Wraps `cjson.encode` with a size check, because cjson aborts the process when it runs out of

@@ -13,53 +13,53 @@ static uint32_t word(lua_State *state, int index) {
     return (uint32_t)bits;
 }
 
-static int answer(lua_State *state, uint32_t bits) {
+static int push_result(lua_State *state, uint32_t bits) {
     lua_pushnumber(state, (int32_t)bits);
     return 1;
 }
 
-static int tobit(lua_State *state) { return answer(state, word(state, 1)); }
-static int bnot(lua_State *state) { return answer(state, ~word(state, 1)); }
-static int bswap(lua_State *state) { return answer(state, __builtin_bswap32(word(state, 1))); }
+static int tobit(lua_State *state) { return push_result(state, word(state, 1)); }
+static int bnot(lua_State *state) { return push_result(state, ~word(state, 1)); }
+static int bswap(lua_State *state) { return push_result(state, __builtin_bswap32(word(state, 1))); }
 
 static int band(lua_State *state) {
     uint32_t bits = word(state, 1);
     for (int index = 2; index <= lua_gettop(state); index++) bits &= word(state, index);
-    return answer(state, bits);
+    return push_result(state, bits);
 }
 
 static int bor(lua_State *state) {
     uint32_t bits = word(state, 1);
     for (int index = 2; index <= lua_gettop(state); index++) bits |= word(state, index);
-    return answer(state, bits);
+    return push_result(state, bits);
 }
 
 static int bxor(lua_State *state) {
     uint32_t bits = word(state, 1);
     for (int index = 2; index <= lua_gettop(state); index++) bits ^= word(state, index);
-    return answer(state, bits);
+    return push_result(state, bits);
 }
 
 static int lshift(lua_State *state) {
-    return answer(state, word(state, 1) << (word(state, 2) & 31));
+    return push_result(state, word(state, 1) << (word(state, 2) & 31));
 }
 
 static int rshift(lua_State *state) {
-    return answer(state, word(state, 1) >> (word(state, 2) & 31));
+    return push_result(state, word(state, 1) >> (word(state, 2) & 31));
 }
 
 static int arshift(lua_State *state) {
-    return answer(state, (uint32_t)((int32_t)word(state, 1) >> (word(state, 2) & 31)));
+    return push_result(state, (uint32_t)((int32_t)word(state, 1) >> (word(state, 2) & 31)));
 }
 
 static int rol(lua_State *state) {
     uint32_t bits = word(state, 1), count = word(state, 2) & 31;
-    return answer(state, bits << count | bits >> (-count & 31));
+    return push_result(state, bits << count | bits >> (-count & 31));
 }
 
 static int ror(lua_State *state) {
     uint32_t bits = word(state, 1), count = word(state, 2) & 31;
-    return answer(state, bits >> count | bits << (-count & 31));
+    return push_result(state, bits >> count | bits << (-count & 31));
 }
 
 // Implements `bit.tohex`. The second argument is the number of digits (default 8); a negative
@@ -91,7 +91,7 @@ struct format {
     size_t alignment;
 };
 
-static const size_t longest = 1 << 20;
+static const size_t max_length = 1 << 20;
 
 // Parses the number that follows a format letter. Returns `otherwise` if there is none.
 static size_t number(lua_State *state, struct format *format, size_t otherwise) {
@@ -99,7 +99,7 @@ static size_t number(lua_State *state, struct format *format, size_t otherwise) 
     size_t number = 0;
     while (*format->rest >= '0' && *format->rest <= '9') {
         number = number * 10 + (size_t)(*format->rest++ - '0');
-        if (number > longest) luaL_error(state, "size in format string is too large");
+        if (number > max_length) luaL_error(state, "size in format string is too large");
     }
     return number;
 }

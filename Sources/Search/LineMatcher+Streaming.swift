@@ -9,7 +9,7 @@ extension LineMatcher {
     package mutating func search(
         _ document: RawSpan, key: Key, version: Version, batchSize size: Int = 256 << 10,
         onProgress progress: (Int) -> Void = { _ in },
-        onBatch emit: (_ piece: DocumentHit, _ isLast: Bool) -> Bool
+        onBatch emit: (_ batch: DocumentHit, _ isLast: Bool) -> Bool
     ) {
         guard jsonFilter?.matches(document) ?? true else { return }
         var pending = PendingHits(collector: LineCollector(query), key: key, version: version)

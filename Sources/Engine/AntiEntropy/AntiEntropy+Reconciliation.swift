@@ -38,7 +38,7 @@ extension AntiEntropy {
     /// Returns the longest prefix of `partitions` that fits into one exchange, and at least one
     /// partition.
     private func nextGroup(
-        of partitions: [Partition], maxEntries most: Int, _ replica: borrowing LocalReplica
+        of partitions: [Partition], maxEntries limit: Int, _ replica: borrowing LocalReplica
     )
         -> [Partition]
     {
@@ -46,7 +46,7 @@ extension AntiEntropy {
         var count = 0
         while count < partitions.count {
             entries += replica.store.keys(in: partitions[count])
-            guard count == 0 || entries <= most else { break }
+            guard count == 0 || entries <= limit else { break }
             count += 1
         }
         return Array(partitions.prefix(count))

@@ -106,7 +106,7 @@ extension AtomicCommands {
         guard !records.isEmpty else {
             return context.write(
                 mainRecord, for: .atomic(key), isSingleRecord: true,
-                answers: queues[key]?.round?.forwardedReplies ?? [])
+                replies: queues[key]?.round?.forwardedReplies ?? [])
         }
         queues[key]?.round?.chunks.mainRecord = mainRecord
         queues[key]?.round?.chunks.outstanding = records.count
@@ -136,7 +136,7 @@ extension AtomicCommands {
         queues[collection]?.round?.chunks.outstanding -= 1
         guard round.chunks.outstanding == 1 else { return }
         context.write(
-            record, for: .atomic(collection), isSingleRecord: true, answers: round.forwardedReplies)
+            record, for: .atomic(collection), isSingleRecord: true, replies: round.forwardedReplies)
     }
 }
 

@@ -77,10 +77,10 @@ extension NodeContext {
     ///
     /// - Parameters:
     ///   - isSingleRecord: Whether the record is valid without any other record being written.
-    ///   - answers: Encoded replies to forwarded commands; see `ForwardedReplies`.
+    ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplies`.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
-        answers: [UInt8] = []
+        replies: [UInt8] = []
     ) {
         let partition = Partition(of: record.key)
         let owners = topology?.owners(of: partition) ?? []
@@ -93,6 +93,6 @@ extension NodeContext {
                 PendingWrite(
                     coordinator: coordinator, record: record.encoded(), partition: partition,
                     purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
-                    startedAt: now.instant, ballot: record.version, forwardedReplies: answers)))
+                    startedAt: now.instant, ballot: record.version, forwardedReplies: replies)))
     }
 }

@@ -28,7 +28,7 @@ extension LocalReplica {
     /// this node does not own the key.
     mutating func replicaRead(
         _ key: UnsafeRawBufferPointer, wantsValue: Bool, _ context: inout NodeContext
-    ) -> (body: [UInt8], answer: ReplicaReadReply?) {
+    ) -> (body: [UInt8], reply: ReplicaReadReply?) {
         let partition = Slot(of: key.bytes).partition
         guard context.isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
         let hash = store.hash(of: key, partition: partition)

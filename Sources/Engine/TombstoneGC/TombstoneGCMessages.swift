@@ -182,10 +182,10 @@ extension ByteReader {
     /// Decodes a purge horizon. Returns nil if the input is truncated or the stable point is above
     /// the horizon.
     mutating func readHorizon() -> PurgeHorizon? {
-        guard let fence = readUInt64(), let stable = readUInt64(), stable <= fence else {
+        guard let horizon = readUInt64(), let stable = readUInt64(), stable <= horizon else {
             return nil
         }
         return PurgeHorizon(
-            limit: HybridClock(rawValue: fence), stable: HybridClock(rawValue: stable))
+            limit: HybridClock(rawValue: horizon), stable: HybridClock(rawValue: stable))
     }
 }

@@ -102,11 +102,11 @@ extension Command {
         summary: "List the backups in a directory, oldest first."
     ) { invocation in
         let path = invocation.path
-        let (found, damaged) = try withCommandError { () throws(DataDirectoryError) in
+        let (found, corrupt) = try withCommandError { () throws(DataDirectoryError) in
             try BackupManifest.all(at: path)
         }
-        for error in damaged { invocation.console.printMessage("grepvine: \(error)") }
-        guard !found.isEmpty || !damaged.isEmpty else {
+        for error in corrupt { invocation.console.printMessage("grepvine: \(error)") }
+        guard !found.isEmpty || !corrupt.isEmpty else {
             invocation.console.printMessage("grepvine: no finished backup in \(path)")
             return .negative
         }
@@ -119,7 +119,7 @@ extension Command {
         }
         invocation.console.output.write(
             TextTable.text([["backup", "started", "state", "keys", "size"]] + rows, leftAligned: 3))
-        return damaged.isEmpty ? .success : .partial
+        return corrupt.isEmpty ? .success : .partial
     }
 }
 

@@ -144,8 +144,8 @@ extension Client {
             let list = ChunkedList.splitIntoChunks(
                 StoredValue(record.value, record.contentType), of: record.key, under: now,
                 size: NodeLimits().chunkSize)
-            for piece in list?.chunks ?? [] {
-                try await setWithRetries(piece.key, piece.text, piece.contentType, at: level)
+            for chunk in list?.chunks ?? [] {
+                try await setWithRetries(chunk.key, chunk.text, chunk.contentType, at: level)
             }
             try await setWithRetries(
                 record.key, list?.value.bytes ?? record.value,
