@@ -25,8 +25,8 @@ package struct LocalReplica: ~Copyable {
     /// A buffer that is reused for each batched frame.
     var spareBatch = FrameBatch()
 
-    /// Never set; see `NodeContext.inMemory`.
-    private let inMemory: (any Sendable)? = nil
+    /// Never set; see `NodeContext.forceAddressOnly`.
+    private let forceAddressOnly: (any Sendable)? = nil
 
     init(store: consuming RecordStore, log: (any SegmentLog)?, timeouts: NodeTimeouts) {
         self.store = store
