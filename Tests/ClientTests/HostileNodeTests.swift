@@ -57,11 +57,11 @@ struct HostileNodeTests {
 
     static let garbage: [(String, [UInt8])] = [
         (
-            "protocol",
+            "invalid Grepvine RPC frame",
             Array("HTTP/1.1 400 Bad Request\r\n\r\n".utf8) + [UInt8](repeating: 0, count: 99)
         ),
         ("limit", [0xff, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 60)),
-        ("header alone", [UInt8](repeating: 0, count: 64)),
+        ("shorter than the", [UInt8](repeating: 0, count: 64)),
         (
             "malformed",
             FrameEncoder.encode(
@@ -103,7 +103,7 @@ struct HostileNodeTests {
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .disconnected)
             #expect(failure?.isDefinite == false)
-            #expect(failure?.message.contains("protocol") == true)
+            #expect(failure?.message.contains("invalid Grepvine RPC frame") == true)
         }
         await cluster.nodes[0].closed.count(1)
     }

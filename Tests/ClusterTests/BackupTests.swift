@@ -67,10 +67,10 @@ extension ClusterTests {
                 let again = try await Self.tool(cluster, "backup", "create", directory)
                 #expect(again.code == 2 && again.output.contains("is not empty"))
                 let sound = try await Self.tool(cluster, "backup", "verify", directory)
-                #expect(sound.code == 0 && sound.output.contains("507 keys are sound"))
+                #expect(sound.code == 0 && sound.output.contains("507 keys are valid"))
                 let list = try await Self.tool(
                     cluster, "backup", "list", cluster.directory.path + "/backups")
-                #expect(list.output.contains("monday") && list.output.contains("whole"))
+                #expect(list.output.contains("monday") && list.output.contains("complete"))
 
                 let refused = try await Self.tool(cluster, "restore", directory)
                 #expect(refused.code == 2 && refused.output.contains("the cluster is not empty"))
@@ -94,10 +94,10 @@ extension ClusterTests {
                 bytes[16384 + 20] ^= 1
                 try bytes.write(to: file)
                 let found = try await Self.tool(cluster, "backup", "verify", directory)
-                #expect(found.code == 1 && found.output.contains("is damaged at 16384"))
+                #expect(found.code == 1 && found.output.contains("is corrupt at offset 16384"))
                 _ = try face.call("FLUSHALL")
                 let restored = try await Self.tool(cluster, "restore", directory)
-                #expect(restored.code == 3 && restored.output.contains("1 are missing"))
+                #expect(restored.code == 3 && restored.output.contains(", 1 missing"))
                 #expect(try face.call("DBSIZE").integer == 506)
             }
         }

@@ -77,7 +77,7 @@ extension ClusterTests {
                     try file.close()
                 }
                 try Self.readAll(cluster)
-                #expect(cluster.log(1).contains("\"event\":\"record-damaged\""))
+                #expect(cluster.log(1).contains("\"event\":\"record-corrupt\""))
             }
         }
     }

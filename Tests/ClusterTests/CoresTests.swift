@@ -51,7 +51,7 @@ extension ClusterTests {
             }
             let other = try await ServerProcess.run(ServerProcess.binary, words(ports, 1, data))
             #expect(other.code == 2)
-            #expect(other.output.contains("was begun with --cores 2"))
+            #expect(other.output.contains("was created with --cores 2"))
             try await whileRunning {
                 for number in 0..<40 {
                     let (reply, _) = try call("GET", "key\(number)")

@@ -165,10 +165,10 @@ extension ClusterTests {
                         #expect(truncate(records + "/" + name, 30_000) == 0)
                     }
                     let found = try await Self.inspect(cluster, 1)
-                    #expect(found.code == 1 && found.output.contains("lacks its last "))
+                    #expect(found.code == 1 && found.output.contains("truncated by "))
                 }
                 #expect(cluster.log(1).contains("\"event\":\"records-missing\""))
-                #expect(cluster.log(1).contains("\"whole\":\"no\""))
+                #expect(cluster.log(1).contains("\"intact\":\"no\""))
                 let face = try cluster.redis(1)
                 _ = try face.call("CONSISTENCY", "ONE")
                 for number in 0..<1_000 {
@@ -199,10 +199,10 @@ extension ClusterTests {
                     }
                     #expect(try await Self.inspect(cluster, 0).code == 0)
                     let found = try await Self.inspect(cluster, 1)
-                    #expect(found.code == 1 && found.output.contains("damaged at "))
+                    #expect(found.code == 1 && found.output.contains("corrupt at "))
                 }
                 let log = cluster.log(1)
-                #expect(log.contains("\"event\":\"records-damaged\""))
+                #expect(log.contains("\"event\":\"records-corrupt\""))
                 #expect(log.contains(".records\",\"offset\":"))
                 for index in 0..<3 {
                     let face = try cluster.redis(index)

@@ -155,9 +155,9 @@ extension ClusterTests {
                 try #require(cut.code == 3)
                 try #require(
                     cut.output.contains(
-                        "grepvine: incomplete: 1024 partitions not searched to the end: a node"
-                            + " looked at as many bytes as it may (--max-bytes), or one document"
-                            + " has more lines than an answer takes: 0-1023"),
+                        "grepvine: incomplete: 1024 partitions not fully searched: a node reached"
+                            + " its scan limit (--max-bytes), or one document's hits exceed the"
+                            + " reply size limit: 0-1023"),
                     "\(cut.output)")
                 let less = try await Grep.tool(
                     ["grep", "-l", "needle", "--max-bytes", "200k"] + server)
@@ -167,11 +167,12 @@ extension ClusterTests {
                 var cursor: [String] = []
                 repeat {
                     let page = try await Grep.tool(
-                        ["grep", "-l", "needle", "--prefix", "doc:10", "--max-answer", "300"]
+                        ["grep", "-l", "needle", "--prefix", "doc:10", "--max-reply-bytes", "300"]
                             + server + cursor)
                     keys += page.output.split(separator: "\n").filter { $0.hasPrefix("doc:") }
                         .map(String.init)
-                    let next = page.output.split(separator: "go on with --cursor ").dropFirst().last
+                    let next = page.output.split(separator: "continue with --cursor ").dropFirst()
+                        .last
                     cursor = next.map { ["--cursor", $0.trimmingCharacters(in: .newlines)] } ?? []
                 } while !cursor.isEmpty && keys.count < 20
                 try #require(keys == (100..<110).map { "doc:\($0)" })
@@ -205,7 +206,9 @@ extension ClusterTests {
                 let words = ["grep", "-c", "needle", "--server", "\(cluster.plans[0].address)"]
                 let refused = try await Grep.tool(words)
                 try #require(refused.code == 2)
-                try #require(refused.output.contains("overloaded: 1 greps are open on this node"))
+                try #require(
+                    refused.output.contains(
+                        "overloaded: too many concurrent greps on this node, the limit is 1 "))
                 socket.close()
                 try await eventually("there is room again") {
                     try await Grep.tool(words).code == 0

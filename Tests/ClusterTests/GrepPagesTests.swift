@@ -87,7 +87,7 @@ extension ClusterTests {
                 } while !words.isEmpty && pages < 50
                 try #require(lines == whole && pages > 5)
                 let (code, refused) = try await run(["--cursor", "bm8"], at: 0)
-                try #require(code == 2 && refused.joined().contains("the cursor is damaged"))
+                try #require(code == 2 && refused.joined().contains("cursor is corrupt"))
             }
         }
     }

@@ -134,7 +134,7 @@ extension ClusterTests {
                 try #require(plain.lines.allSatisfy { $0.hasSuffix(":old needle") })
                 let named = try await Self.grep(cluster, 2, naming: seen)
                 try #require(named.code == 3 && named.lines.count == 1, "\(named.lines)")
-                try #require(named.lines[0].contains("or lack what was seen (--at-least): "))
+                try #require(named.lines[0].contains("or lack the version given by --at-least: "))
                 let metrics = try cluster.http(2, "/metrics").body
                 try #require(
                     metrics.contains("\ngrepvine_grep_incomplete_total{reason=\"stale\"} 1\n"))

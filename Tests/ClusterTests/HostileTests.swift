@@ -12,7 +12,7 @@ extension ClusterTests {
 
         @Test("whoever sends a byte a second is cut off, on every port, and others are served")
         func oneByteASecond() async throws {
-            try await ProcessCluster.run(1, words: ["--client-patience", "2s"]) { cluster in
+            try await ProcessCluster.run(1, words: ["--client-timeout", "2s"]) { cluster in
                 let plan = cluster.plans[0]
                 let slow = [
                     (plan.respPort, Array("*2\r\n$4\r\nECHO\r\n$20\r\nabcdefghijkl".utf8)),
@@ -40,13 +40,13 @@ extension ClusterTests {
                 }
                 try #require(sockets.isEmpty, "\(sockets.count) of 4 were not cut off")
                 let metrics = try cluster.http(0, "/metrics").body
-                try #require(Self.metric("connections_cut_off_total", metrics) >= 3)
+                try #require(Self.metric("connections_disconnected_total", metrics) >= 3)
             }
         }
 
         @Test("whoever asks for gigabytes and never reads is cut off before they are made (W6)")
         func neverReads() async throws {
-            try await ProcessCluster.run(1, words: ["--client-patience", "2s"]) { cluster in
+            try await ProcessCluster.run(1, words: ["--client-timeout", "2s"]) { cluster in
                 let face = try cluster.redis(0, timeout: .seconds(5))
                 let value = String(repeating: "v", count: 4 << 20)
                 try #require(try face.call("SET", "big", value) == .ok)
@@ -212,7 +212,7 @@ extension ClusterTests {
             _ socket: TCPSocket, _ cluster: ProcessCluster, count: Int = 1
         ) throws -> Bool {
             let metrics = try cluster.http(0, "/metrics").body
-            return metric("connections_cut_off_total", metrics) >= count
+            return metric("connections_disconnected_total", metrics) >= count
                 && metric("connections", metrics) <= 2
         }
 

@@ -82,9 +82,9 @@ extension ClusterTests {
                             let done = try await Self.keyring(cluster, node, words, with: key)
                             try #require(done.code == 0, "\(words): \(done.output)")
                             // Some gossip under each ring.
-                            let before = try Self.metric(cluster, 0, "gossip_opened_total")
+                            let before = try Self.metric(cluster, 0, "gossip_decrypted_total")
                             try await eventually("gossip goes on") {
-                                try Self.metric(cluster, 0, "gossip_opened_total") > before + 8
+                                try Self.metric(cluster, 0, "gossip_decrypted_total") > before + 8
                             }
                         }
                     }
@@ -93,7 +93,7 @@ extension ClusterTests {
                     let report = try await Self.report(cluster, index)
                     try #require(report.ring.keys == [Self.keys[2].id])
                     try #require(report.nodes.map(\.state) == [.current, .current, .current])
-                    try #require(try Self.metric(cluster, index, "gossip_turned_away_total") == 0)
+                    try #require(try Self.metric(cluster, index, "gossip_rejected_total") == 0)
                     try #require(try Self.metric(cluster, index, "gossip_keyring_version") == 6)
                     try #require(!cluster.log(index).contains("member-died"))
                     let path = cluster.directory.path + "/d\(index)/keyring"
@@ -173,14 +173,14 @@ extension ClusterTests {
                 try Self.write(1, to: file)
                 for index in 0..<3 { try cluster.start(index) }
                 try await eventually("both sides count and say so") {
-                    try cluster.log(0).contains("which this node does not hold")
-                        && cluster.log(2).contains("which this node does not hold")
+                    try cluster.log(0).contains("which is not in this node's keyring")
+                        && cluster.log(2).contains("which is not in this node's keyring")
                         && cluster.log(2).contains(
-                            "does not hold the key that this node seals with")
+                            "does not have this node's primary gossip key")
                         && Self.metric(
-                            cluster, 0, "gossip_turned_away_total{reason=\"unknown-key\"}") > 0
+                            cluster, 0, "gossip_rejected_total{reason=\"unknown-key\"}") > 0
                         && Self.metric(
-                            cluster, 2, "gossip_turned_away_total{reason=\"unknown-key\"}") > 0
+                            cluster, 2, "gossip_rejected_total{reason=\"unknown-key\"}") > 0
                         && Self.metric(cluster, 2, "gossip_notices_total") > 0
                 }
                 try #require(try cluster.http(0, "/readyz").status == 503)
@@ -258,19 +258,20 @@ extension ClusterTests {
                     }
                     for index in 0..<3 {
                         try #require(
-                            try Self.metric(cluster, index, "gossip_turned_away_total") == 0)
+                            try Self.metric(cluster, index, "gossip_rejected_total") == 0)
                     }
                 }
                 for index in 0..<3 {
-                    try #require(try Self.metric(cluster, index, "gossip_opened_total") > 0)
+                    try #require(try Self.metric(cluster, index, "gossip_decrypted_total") > 0)
                 }
                 // A step too far at once: both sides say why they do not hear one another.
                 cluster.plans[2].words = plain[2].words + ["--gossip-encryption", "off"]
                 cluster.kill9(2)
                 try cluster.start(2)
                 try await eventually("both sides say so") {
-                    cluster.log(0).contains("gossips in clear and this node requires encryption")
-                        && cluster.log(2).contains("takes sealed gossip only")
+                    cluster.log(0).contains(
+                        "sends unencrypted gossip, but this node requires encryption")
+                        && cluster.log(2).contains("accepts only encrypted gossip")
                 }
             }
         }

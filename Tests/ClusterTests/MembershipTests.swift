@@ -60,7 +60,7 @@ extension ClusterTests {
                 #expect(code == 2)
                 #expect(double.logText.contains("\(cluster.plans[0].address)"))
                 try await eventually("the first names the second") {
-                    cluster.log(0).contains("127.0.0.1:\(ports[0]) runs under the id")
+                    cluster.log(0).contains("127.0.0.1:\(ports[0]) uses this node's id")
                 }
                 try #require(cluster.process(0).exitCode == nil)
                 for index in 1..<3 {
@@ -90,7 +90,7 @@ extension ClusterTests {
                     "grepvine_gossip_sent_packets_total{kind=\"ping\"}",
                     "grepvine_gossip_received_bytes_total{kind=\"ack\"}",
                     "grepvine_topology_members 3", "grepvine_gossip_local_health",
-                    "grepvine_member_accusers{member=\"n2\"} 0",
+                    "grepvine_member_suspicion_reports{member=\"n2\"} 0",
                 ] {
                     #expect(metrics.contains(line), "\(line)")
                 }

@@ -197,7 +197,7 @@ extension ClusterTests {
                 var steps = 0
                 for node in 0..<3 {
                     let metrics = try cluster.http(node, "/metrics").body.split(separator: "\n")
-                    let line = metrics.first { $0.hasPrefix("grepvine_operations_total ") }
+                    let line = metrics.first { $0.hasPrefix("grepvine_atomic_commands_total ") }
                     steps += line.flatMap { Int($0.split(separator: " ")[1]) } ?? 0
                 }
                 // There were 200 when each counted as much room as the whole list.

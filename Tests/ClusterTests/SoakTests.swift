@@ -23,9 +23,11 @@ extension ClusterTests {
         /// What has no reason to move while nothing happens. Comparing goes on and finds nothing.
         private static let quiet = [
             "topology_epoch", "repairs_total", "repair_exchanges", "repair_differences",
-            "read_repairs", "hints", "hint_bytes", "write_restamps", "recovering", "sync_sent",
-            "write_failures", "read_failures", "outbox_dropped", "fenced_", "purged_",
-            "versions_reused", "invalid_frames", "clock_refused", "members{", "chaos_",
+            "read_repairs", "hints", "hint_bytes", "write_timestamp_retries", "recovering",
+            "sync_sent",
+            "write_failures", "read_failures", "outbox_dropped", "tombstone_gc_rejected_",
+            "tombstone_gc_purged_",
+            "versions_reused", "invalid_frames", "timestamps_rejected", "members{", "chaos_",
         ]
 
         private static func quietCounters(_ cluster: ProcessCluster) throws -> [String] {

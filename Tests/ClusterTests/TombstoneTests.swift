@@ -26,7 +26,7 @@ extension ClusterTests {
                 try Self.delete(100..<200, face)
                 try await Self.wait(.seconds(14))
                 for index in 0..<2 { #expect(try Self.metric("tombstones", cluster, index) == 100) }
-                #expect(try Self.metric("fence_age_seconds", cluster, 0) >= 10)
+                #expect(try Self.metric("tombstone_gc_lag_seconds", cluster, 0) >= 10)
                 cluster.cont(2)
                 try await Self.purged(cluster, within: .seconds(60))
                 try Self.check(deleted: 0..<200, cluster)

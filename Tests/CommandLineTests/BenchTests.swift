@@ -114,7 +114,7 @@ struct BenchTests {
         #expect(rows[1][1].contains(".") && rows[1][1] != "0.00")
         let refused = await ToolRun(words + ["--server-pid", "1"])
         #expect(refused.code == .failure)
-        #expect(refused.errors.contains("1 processes, --resp 2 servers"))
+        #expect(refused.errors.contains("1 processes, but --resp lists 2 servers"))
     }
 
     @Test(

@@ -28,10 +28,10 @@ struct ChaosTests {
     func table() {
         #expect(
             ChaosFormatter.table(Self.report) == """
-                peer  direction  drop  duplicate  delay  jitter  left
-                all   out         10%         0%   20ms  1500us     -
-                n2    in          cut         0%    0ms     0ms   29s
-                dropped 7, delayed 0, duplicated 0, overflowed 0, held back 128 bytes
+                peer  direction     drop  duplicate  delay  jitter  remaining
+                all   out            10%         0%   20ms  1500us          -
+                n2    in         blocked         0%    0ms     0ms        29s
+                dropped 7, delayed 0, duplicated 0, overflowed 0, queued 128 bytes
 
                 """)
         #expect(ChaosFormatter.table(ChaosReport()).hasPrefix("no faults\n"))
@@ -41,12 +41,12 @@ struct ChaosTests {
     func json() {
         #expect(
             ChaosFormatter.json(Self.report)
-                == #"{"rules":[{"peer":null,"direction":"out","cut":false,"drop":"10%","#
+                == #"{"rules":[{"peer":null,"direction":"out","blocked":false,"drop":"10%","#
                 + #""duplicate":"0%","delayMicros":20000,"jitterMicros":1500,"#
                 + #""remainingMilliseconds":null},"#
-                + #"{"peer":"n2","direction":"in","cut":true,"drop":"0%","duplicate":"0%","#
+                + #"{"peer":"n2","direction":"in","blocked":true,"drop":"0%","duplicate":"0%","#
                 + #""delayMicros":0,"jitterMicros":0,"remainingMilliseconds":29500}],"#
-                + #""dropped":7,"delayed":0,"duplicated":0,"overflowed":0,"heldBytes":128}"#
+                + #""dropped":7,"delayed":0,"duplicated":0,"overflowed":0,"queuedBytes":128}"#
                 + "\n")
     }
 
@@ -64,13 +64,19 @@ struct ChaosTests {
     @Test(
         "what makes no sense is refused before any node is asked",
         arguments: [
-            (["set"], "say what goes wrong: --drop, --delay, --jitter or --duplicate"),
-            (["set", "--drop", "0%"], "say what goes wrong"),
-            (["set", "--drop", "10"], "--drop: `10` is not valid; it must be from 0% to 100%"),
-            (["set", "--delay", "2h"], "--delay: `2h` is not valid"),
-            (["set", "--drop", "1%", "--direction", "up"], "it must be in, out or both"),
-            (["partition", "--drop", "1%"], "`chaos partition` does not take --drop"),
-            ([], "`chaos` needs another word: chaos set, chaos partition, chaos show, chaos heal"),
+            (["set"], "no fault given; use --drop, --delay, --jitter or --duplicate"),
+            (["set", "--drop", "0%"], "no fault given"),
+            (
+                ["set", "--drop", "10"],
+                "--drop: invalid value `10`; expected a percentage from 0% to 100%"
+            ),
+            (["set", "--delay", "2h"], "--delay: invalid value `2h`"),
+            (["set", "--drop", "1%", "--direction", "up"], "expected in, out or both"),
+            (["partition", "--drop", "1%"], "`chaos partition` does not support --drop"),
+            (
+                [],
+                "`chaos` requires a subcommand: chaos set, chaos partition, chaos show, chaos heal"
+            ),
         ])
     func refusals(_ words: [String], message: String) async {
         let run = await ToolRun(["chaos"] + words)

@@ -20,7 +20,7 @@ struct CommandTreeTests {
         }
         for setting in command.settings { #expect(whole.output.contains("--\(setting.flag)")) }
         let isShort = !command.commonFlags.isEmpty
-        #expect(short.output.contains("more: grepvine \(name) --help-all") == isShort)
+        #expect(short.output.contains("more flags: grepvine \(name) --help-all") == isShort)
         #expect(isShort || command.settings.count <= 16, "too many flags for a short help")
         #expect(await ToolRun(["help"] + words).output == short.output)
     }
@@ -64,7 +64,7 @@ struct CommandTreeTests {
         }
         let run = await ToolRun(["ls"])
         #expect(run.code == .failure)
-        #expect(run.errors == "grepvine: there is no command `ls`; `grepvine keys` does that\n")
+        #expect(run.errors == "grepvine: unknown command `ls`; did you mean `grepvine keys`?\n")
         #expect(await ToolRun(["help", "keyring"]).output.contains("keyring generate"))
         #expect(await ToolRun(["chaos", "--help"]).output.contains("chaos partition"))
     }
@@ -83,7 +83,7 @@ struct CommandTreeTests {
         arguments: [
             ("confg show", "unknown command `confg`; see `grepvine help`"),
             ("verison", "unknown command `verison`; did you mean `grepvine version`?"),
-            ("config", "`config` needs another word: config show"),
+            ("config", "`config` requires a subcommand: config show"),
         ])
     func unknownCommand(words: String, message: String) async {
         let run = await ToolRun(words.split(separator: " ").map(String.init))

@@ -74,6 +74,6 @@ struct CompletionTests {
     func otherShell() async {
         let run = await ToolRun(["completion", "tcsh"])
         #expect(run.code == .failure)
-        #expect(run.errors.contains("there is for bash, zsh, fish"))
+        #expect(run.errors.contains("supported shells: bash, zsh, fish"))
     }
 }

@@ -52,10 +52,10 @@ struct CoreNodesTests {
     @Test(
         "what cannot be divided is refused",
         arguments: [
-            (["--port", "7378"], "--resp-port 7379 is among them"),
-            (["--http-port", "65535"], "and 65535 is the last"),
-            (["--max-memory", "30m"], "2 need 32m"),
-            (["--resp-mode", "proxy"], "needs --resp-mode cluster"),
+            (["--port", "7378"], "which overlaps --resp-port 7379"),
+            (["--http-port", "65535"], "which exceeds port 65535"),
+            (["--max-memory", "30m"], "at least 32m for 2 cores"),
+            (["--resp-mode", "proxy"], "requires --resp-mode cluster"),
         ])
     func refusals(_ words: [String], _ reason: String) async {
         let run = await ToolRun(["serve", "--cores", "2", "--resp-mode", "cluster"] + words)

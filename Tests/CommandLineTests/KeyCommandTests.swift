@@ -35,7 +35,9 @@ struct KeyCommandTests {
         #expect(await node.run("keys", "--count", "--prefix", "a/").output == "4\n")
         let asked = await node.run("del", "--prefix", "a/")
         #expect(asked.code == .failure)
-        #expect(asked.errors.contains("4 keys would go, nothing was deleted; --yes deletes them"))
+        #expect(
+            asked.errors.contains(
+                "4 keys would be deleted; nothing was deleted; use --yes to confirm"))
         #expect(await node.run("del", "--prefix=a/", "-g", "!b/", "--yes").output == "3\n")
         #expect(await node.run("keys").output == "a/b/3\nb/1\n")
         #expect(await node.run("del", "--prefix", "a/", "b/1").code == .failure)
@@ -56,7 +58,7 @@ struct KeyCommandTests {
         #expect(await node.run("set", "job", "somebody").code == .success)
         let refused = await lock("--wait", "0s", "job", "--", "true")
         #expect(refused.code == .negative)
-        #expect(refused.errors.contains("somebody else holds the lease job"))
+        #expect(refused.errors.contains("lease job is held by another client"))
         let missing = await lock("other", "--", "/nowhere/at-all")
         #expect(missing.code == .failure)
         #expect(missing.errors.contains("/nowhere/at-all: No such file"))
@@ -85,7 +87,7 @@ struct KeyCommandTests {
         let most = RawArgument("\(Int.max)")
         let found = await node.run(
             "grep", "foo", "--limit", most, "-m", most, "-M", most, "-C", "100000",
-            "--max-bytes", "1024t", "--max-answer", "1024t", "--newer-than", "36500d",
+            "--max-bytes", "1024t", "--max-reply-bytes", "1024t", "--newer-than", "36500d",
             "--timeout", "1d")
         #expect(found.output == "k:foo\n")
         #expect(found.errors == "")
@@ -102,8 +104,9 @@ struct KeyCommandTests {
         let load = await node.run("load", RawArgument(folder.url.path))
         #expect(load.code == .partial)
         let last = load.errors.split(separator: "\n").last ?? ""
-        #expect(last.hasPrefix("grepvine: the cluster takes no more documents: overloaded: "))
-        #expect(last.hasSuffix(" of 40 documents are not stored"))
+        #expect(
+            last.hasPrefix("grepvine: the cluster is not accepting more documents: overloaded: "))
+        #expect(last.hasSuffix(" of 40 documents were not stored"))
     }
 
     @Test("one screen says that a node is well")
@@ -112,26 +115,28 @@ struct KeyCommandTests {
         _ = await node.run("set", "k", "v")
         let status = await node.run("status")
         #expect(status.code == .success)
-        #expect(status.output.hasPrefix("well\n\ncluster grepvine: 1 of 1 members alive"))
-        #expect(await node.run("status", "--json").output.hasPrefix("{\"well\":true,"))
+        #expect(status.output.hasPrefix("healthy\n\ncluster grepvine: 1 of 1 members alive"))
+        #expect(await node.run("status", "--json").output.hasPrefix("{\"healthy\":true,"))
     }
 
     @Test("whoever names a wrong port is told what listens there, or that nobody does")
     func wrongPort() async throws {
         let node = try OneNode()
         for (port, what) in [
-            (node.server.respPort, "speaks the Redis protocol"),
-            (node.server.httpPort, "speaks HTTP"),
+            (node.server.respPort, "a Redis port"),
+            (node.server.httpPort, "an HTTP port"),
         ] {
             let run = await ToolRun(["get", "k", "--server", "127.0.0.1:\(port)"])
             #expect(run.code == .unreachable)
             #expect(
-                run.errors == "grepvine: no node answers at 127.0.0.1:\(port), which \(what); "
-                    + "a node's own port is 7946 unless --port says otherwise\n")
+                run.errors == "grepvine: cannot connect to a node at 127.0.0.1:\(port) (\(what)); "
+                    + "use the node's RPC port (--port, default 7946)\n")
         }
         let nobody = await ToolRun(["get", "k", "--server", "127.0.0.1:1"])
         #expect(nobody.code == .unreachable)
-        #expect(nobody.errors.contains("no node answers at 127.0.0.1:1 (connection refused); "))
-        #expect(nobody.errors.contains("`grepvine dev` starts some to try"))
+        #expect(
+            nobody.errors.contains("cannot connect to a node at 127.0.0.1:1 (connection refused); ")
+        )
+        #expect(nobody.errors.contains("start a local cluster with `grepvine dev`"))
     }
 }

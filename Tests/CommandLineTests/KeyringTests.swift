@@ -48,7 +48,7 @@ struct KeyringTests {
         let keys = try GossipKeys.readKeys("good", console)
         #expect(keys.map(\.id) == [Self.key, Self.other].compactMap { SecretKey(text: $0)?.id })
         let stop = #expect(throws: CommandError.self) { try GossipKeys.readKeys("bad", console) }
-        #expect(stop?.message.hasPrefix("bad: line 2 is no key") == true)
+        #expect(stop?.message.hasPrefix("bad: line 2: invalid key") == true)
         #expect(stop?.message.contains("nonsense") == false)
     }
 
@@ -65,17 +65,18 @@ struct KeyringTests {
         let run = await ToolRun(
             ["serve", "--gossip-key-file", "keys"], files: ["keys": text])
         #expect(run.code == .failure)
-        #expect(run.errors.hasPrefix("grepvine: keys: a node starts with 1 to 3 different keys"))
+        #expect(run.errors.hasPrefix("grepvine: keys: found "))
+        #expect(run.errors.contains("; expected 1 to 3 distinct keys"))
     }
 
     @Test("encryption without any key, and a change without proof, are refused")
     func missing() async {
         let serve = await ToolRun(["serve", "--gossip-encryption", "accept"])
         #expect(serve.code == .failure)
-        #expect(serve.errors.contains("needs a key"))
+        #expect(serve.errors.contains("requires a key"))
         let add = await ToolRun(["keyring", "add", Self.key])
         #expect(add.code == .failure)
-        #expect(add.errors.contains("a key that the cluster holds is needed"))
+        #expect(add.errors.contains("a current gossip key is required"))
     }
 
     @Test("a table and JSON name keys and star the one that seals")
@@ -99,7 +100,7 @@ struct KeyringTests {
         #expect(
             KeyringFormatter.json(report).hasPrefix(
                 #"{"keyring":{"version":4,"primary":"00000002","keys":["00000001","00000002"]}"#))
-        #expect(KeyringFormatter.json(report).contains(#""standing":"silent","keyring":null"#))
+        #expect(KeyringFormatter.json(report).contains(#""state":"silent","keyring":null"#))
     }
 
     @Test("a key's name is taken as it is shown, or from the key itself")

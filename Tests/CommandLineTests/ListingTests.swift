@@ -27,7 +27,7 @@ struct ListingTests {
         #expect(
             lines[0] == [
                 "name", "state", "address", "resp", "http", "zone", "partitions", "recovering",
-                "incarnation", "accusers", "rtt", "clock", "id",
+                "incarnation", "suspected", "by", "rtt", "clock", "id",
             ])
         #expect(
             lines[1] == [
@@ -41,7 +41,7 @@ struct ListingTests {
             MemberFormatter.json([member])
                 == #"[{"name":"n\"1","id":"ab000000000000000000000000000001","state":"suspect","#
                 + #""address":"[::1]:1","respPort":0,"httpPort":3,"zone":"","incarnation":2,"#
-                + #""bootEpoch":4,"partitions":5,"recovering":6,"accusers":3,"#
+                + #""bootEpoch":4,"partitions":5,"recovering":6,"suspectedBy":3,"#
                 + #""roundTripMicros":1056,"callMicros":null,"avoided":false,"#
                 + #""clockOffsetMillis":-3600040,"protocols":[1,2]}]"#)
     }
@@ -110,10 +110,11 @@ struct ListingTests {
         for text in ["k", "k=", "=\(version)", "k=\(version)0", "k \(version)"] {
             let run = await ToolRun(["grep", "needle", "--at-least", text])
             #expect(run.code == .failure)
-            #expect(run.errors.contains("--at-least: `\(text)` is no KEY=VERSION: write"))
+            #expect(
+                run.errors.contains("--at-least: invalid value `\(text)`; expected KEY=VERSION"))
         }
         let files = await ToolRun(["grep", "x", "--files", "--at-least", "k=\(version)"])
-        #expect(files.errors.contains("--at-least is for the cluster; files have no versions"))
+        #expect(files.errors.contains("--at-least cannot be used with --files"))
     }
 
     @Test("an answer that is not whole says so and has its own exit code")
@@ -126,9 +127,9 @@ struct ListingTests {
         summary.limitReached = true
         #expect(
             GrepOutcome(summary, hasMatches: true, query: query)
-                == GrepOutcome(.success, ["stopped at --limit 5: there are more hits"]))
+                == GrepOutcome(.success, ["stopped at --limit 5: more results are available"]))
         summary.cursor = "AbC-_"
-        let next = "stopped at --limit 5: there are more hits; go on with --cursor AbC-_"
+        let next = "stopped at --limit 5: more results are available; continue with --cursor AbC-_"
         #expect(
             GrepOutcome(summary, hasMatches: true, query: query)
                 == GrepOutcome(.success, [next]))
@@ -139,8 +140,8 @@ struct ListingTests {
                 == GrepOutcome(
                     .partial,
                     [
-                        "incomplete: 4 partitions not searched to the end: no live owner in"
-                            + " sync; the deadline passed (--timeout): 3-5, 7; go on with --cursor"
+                        "incomplete: 4 partitions not fully searched: no live replica is in"
+                            + " sync; timed out (--timeout): 3-5, 7; continue with --cursor"
                             + " AbC-_"
                     ]))
         summary = GrepSummary()
@@ -148,11 +149,11 @@ struct ListingTests {
         (query.limit, query.maxReplyBytes) = (nil, 2048)
         #expect(
             GrepOutcome(summary, hasMatches: true, query: query).messages
-                == ["stopped at --max-answer 2k: there are more hits"])
+                == ["stopped at --max-reply-bytes 2k: more results are available"])
         query.limit = 5
         #expect(
             GrepOutcome(summary, hasMatches: true, query: query).messages
-                == ["stopped at --limit 5 or --max-answer 2k: there are more hits"])
+                == ["stopped at --limit 5 or --max-reply-bytes 2k: more results are available"])
         summary = GrepSummary()
         summary.missing = [Partition(number: 9)]
         summary.reasons = [.stale]
@@ -161,8 +162,8 @@ struct ListingTests {
                 == GrepOutcome(
                     .partial,
                     [
-                        "incomplete: 1 partition not searched to the end: their live owners may"
-                            + " have missed writes, or lack what was seen (--at-least): 9"
+                        "incomplete: 1 partition not fully searched: the live replicas may"
+                            + " have missed writes, or lack the version given by --at-least: 9"
                     ]))
         summary.reasons = [.bytes, .overloaded]
         #expect(
@@ -170,9 +171,9 @@ struct ListingTests {
                 == GrepOutcome(
                     .partial,
                     [
-                        "incomplete: 1 partition not searched to the end: a node looked at as many"
-                            + " bytes as it may (--max-bytes), or one document has more lines than"
-                            + " an answer takes; the owners run as many searches as they take: 9"
+                        "incomplete: 1 partition not fully searched: a node reached its scan"
+                            + " limit (--max-bytes), or one document's hits exceed the reply size"
+                            + " limit; the replicas are running too many searches: 9"
                     ]))
     }
 

@@ -31,7 +31,7 @@ struct LoadTests {
                 left.map { "\(String(decoding: $0.path, as: UTF8.self)): \($0.reason)" }
             } == [
                 ["\(root)/b/loop: a symbolic link"],
-                ["\(root)/huge: 101 B, the limit is 100 (max-value-size)"],
+                ["\(root)/huge: file is 101 B, the limit is 100 (max-value-size)"],
                 ["\(root)/absent: No such file or directory"],
             ])
     }
@@ -136,8 +136,8 @@ struct LoadTests {
         #expect(ended.exitCode == .partial)
         #expect(
             ended.lines.last
-                == "grepvine: the cluster takes no more documents: overloaded: full; 19 of 20 "
-                + "documents are not stored")
+                == "grepvine: the cluster is not accepting more documents: overloaded: full; "
+                + "19 of 20 documents were not stored")
     }
 
     @Test("exit codes tell a path that is not there from a file that cannot be stored")
@@ -150,7 +150,7 @@ struct LoadTests {
         #expect(absent.errors.contains("/absent: No such file or directory"))
         let large = await ToolRun(["load", folder.url.path] + server)
         #expect(large.code == .partial)
-        #expect(large.errors.contains("/large: 11 B, the limit is 10"))
+        #expect(large.errors.contains("/large: file is 11 B, the limit is 10"))
         try Data([1]).write(to: folder.url.appending(path: "small"))
         #expect(await ToolRun(["load", folder.url.path] + server).code == .unreachable)
     }

@@ -27,7 +27,7 @@ struct ServeTests {
             "--repair-scrub", "12h",
             "--hints-memory", "3m", "--hints-memory-per-node", "2m", "--hints-age", "7h",
             "--repair-purge", "1m",
-            "--max-connections", "9", "--client-patience", "3s", "--log-format", "json",
+            "--max-connections", "9", "--client-timeout", "3s", "--log-format", "json",
             "--log-level",
             "error", "--enable-chaos",
         ]
@@ -146,7 +146,7 @@ struct ServeTests {
         for flag in ["--advertise", "--listen"] {
             let run = await ToolRun(["serve", flag, text])
             #expect(run.code == .failure)
-            #expect(run.errors.contains("it must be a host name or an IP address"))
+            #expect(run.errors.contains("expected a host name or an IP address"))
         }
     }
 

@@ -24,11 +24,13 @@ struct SettingTests {
             ["config", "show"] + words, variables: variables, files: ["f.json": file ?? "{}"])
         #expect(run.errors == "")
         var lines: [String: (value: String, origin: String)] = [:]
-        for line in run.output.split(separator: "\n") {
+        let rows = run.output.split(separator: "\n")
+        let nameWidth = rows.map { $0.prefix { $0 != " " }.count }.max() ?? 0
+        for line in rows {
             let words = line.split(separator: " ", maxSplits: 1)
             let rest = words[1].trimmed
             let gap = rest.firstIndex(of: " ") ?? rest.endIndex
-            let hasValue = line.dropFirst(words[0].count).prefix { $0 == " " }.count < 25
+            let hasValue = line.dropFirst(nameWidth + 2).first != " "
             lines[String(words[0])] =
                 hasValue
                 ? (String(rest[..<gap]), rest[gap...].trimmed) : ("", rest)
@@ -86,18 +88,18 @@ struct SettingTests {
                 message: "unknown flag --zzzzzz; see `grepvine config show --help`"),
             Mistake(
                 words: ["--pipeline", "1"],
-                message: "`config show` does not take --pipeline (these do: bench)"),
+                message: "`config show` does not support --pipeline (supported by: bench)"),
             Mistake(
                 words: ["--port", "70000"],
-                message: "--port: `70000` is not valid; it must be a whole number from 1 to 65535"),
+                message: "--port: invalid value `70000`; expected an integer from 1 to 65535"),
             Mistake(
-                words: ["--port"], message: "--port needs a value: a whole number from 1 to 65535"),
+                words: ["--port"], message: "--port requires a value: an integer from 1 to 65535"),
             Mistake(
                 words: ["--fsync=sometimes"],
-                message: "--fsync: `sometimes` is not valid; it must be always, batch or off"),
+                message: "--fsync: invalid value `sometimes`; expected always, batch or off"),
             Mistake(
                 words: ["--seeds", "a:1,b:x"],
-                message: "--seeds: `b:x` is not valid; it must be a comma-separated list, each "
+                message: "--seeds: invalid value `b:x`; expected a comma-separated list, each "
                     + "HOST:PORT, or HOST for port 7946"),
             Mistake(
                 variables: ["GREPVINE_REPLICA": "3"],
@@ -105,31 +107,31 @@ struct SettingTests {
                     + "GREPVINE_REPLICAS?"),
             Mistake(
                 variables: ["GREPVINE_REPLICAS": "x"],
-                message: "GREPVINE_REPLICAS: `x` is not valid; it must be a whole number from 1 "
+                message: "GREPVINE_REPLICAS: invalid value `x`; expected an integer from 1 "
                     + "to 7"),
             Mistake(
                 file: #"{"resp": {"prot": 1}}"#,
                 message: "f.json: unknown setting `resp.prot`; did you mean `resp.port`?"),
             Mistake(
                 file: #"{"max": {"memory": "1x"}}"#,
-                message: "f.json: max.memory: `1x` is not valid; it must be a size from 16m to "
+                message: "f.json: max.memory: invalid value `1x`; expected a size from 16m to "
                     + "64t, such as 64m or 2g"),
             Mistake(
                 file: #"{"port": 1, "zone": null}"#,
-                message: "f.json: zone: null is not a value"),
+                message: "f.json: zone: null is not allowed"),
             Mistake(
                 file: #"{"resp": {"port": 1}, "resp.port": 2}"#,
                 message: "f.json: resp.port is set twice"),
             Mistake(
                 file: "{\n\"port\": 1, // a comment\n\"port\": 2}",
-                message: #"f.json: line 3: not valid JSON: the name "port" comes twice"#),
+                message: #"f.json: line 3: invalid JSON: duplicate member name "port""#),
             Mistake(
                 words: ["--name", String(repeating: "n", count: 65)],
-                message: "--name: `" + String(repeating: "n", count: 65)
-                    + "` is not valid; it must be text of 1 to 64 bytes"),
+                message: "--name: invalid value `" + String(repeating: "n", count: 65)
+                    + "`; expected text of 1 to 64 bytes"),
             Mistake(
                 words: ["--cluster", ""],
-                message: "--cluster: `` is not valid; it must be text of 1 to 64 bytes"),
+                message: "--cluster: invalid value ``; expected text of 1 to 64 bytes"),
             Mistake(file: "[1]", message: "f.json: must be a JSON object"),
             Mistake(
                 words: ["extra"],
@@ -149,7 +151,7 @@ struct SettingTests {
         let run = await ToolRun(
             ["config", "show", "--config", "f.json"], files: ["f.json": "{port: }"])
         #expect(run.code == .failure)
-        #expect(run.errors.hasPrefix("grepvine: f.json: line 1: not valid JSON: "))
+        #expect(run.errors.hasPrefix("grepvine: f.json: line 1: invalid JSON: "))
     }
 
     @Test("flags, keys and variables are unique, and every default passes its own check")
@@ -211,7 +213,7 @@ struct SettingTests {
         let refused = await ToolRun(
             ["serve", "--gossip-probe-interval", "1s", "--gossip-probe-timeout", "600ms"])
         #expect(refused.code == .failure)
-        #expect(refused.errors.contains("more than half of --gossip-probe-interval, 1s"))
+        #expect(refused.errors.contains("must be at most half of --gossip-probe-interval (1s)"))
         let shown = await ToolRun(
             ["config", "show", "--gossip-preset", "wan", "--gossip-peers", "7"])
         #expect(shown.output.contains("gossip.probeInterval"))

@@ -58,7 +58,7 @@ struct StatusTests {
             Self.health(all) { $0.health?.problem = "the disk takes no more" }.problems[0]
                 == "n1: the disk takes no more")
         let recovering = Self.health(all) { $0.member.recoveringPartitions = 1 }
-        #expect(!recovering.isHealthy && recovering.text.hasPrefix("not well\n"))
+        #expect(!recovering.isHealthy && recovering.text.hasPrefix("unhealthy\n"))
     }
 
     @Test("a cluster whose members are all there is well, and each has a line")
@@ -68,8 +68,8 @@ struct StatusTests {
         let lines = health.text.split(separator: "\n").map {
             $0.split(separator: " ").joined(separator: " ")
         }
-        #expect(lines[0] == "well")
-        #expect(lines[1] == "cluster c: 3 of 3 members alive, 3 copies of each key")
+        #expect(lines[0] == "healthy")
+        #expect(lines[1] == "cluster c: 3 of 3 members alive, replication factor 3")
         #expect(lines[3] == "n1 alive h1:7946 1,234 3.0 MiB 48.0 MiB 0 0 12s ago")
     }
 
@@ -77,12 +77,12 @@ struct StatusTests {
         "what is wrong with a member is said, and only the worst",
         arguments: [
             (.dead, "n2 at h2:7946 is dead"), (.left, "n2 at h2:7946 was stopped"),
-            (.suspect, "n2 at h2:7946 does not answer the other nodes"),
+            (.suspect, "n2 at h2:7946 is not responding to other nodes"),
         ] as [(MemberStatus.Liveness, String)])
     func absent(_ liveness: MemberStatus.Liveness, _ problem: String) {
         let health = Self.health([Self.seen(1), Self.seen(2, liveness), Self.seen(3)])
         #expect(health.problems == [problem])
-        #expect(health.text.hasPrefix("not well\n  \(problem)\n"))
+        #expect(health.text.hasPrefix("unhealthy\n  \(problem)\n"))
     }
 
     @Test("a clock that is off by more than nodes believe is named with the amount (V3)")
@@ -94,8 +94,8 @@ struct StatusTests {
         let problems = Self.health(seen).problems
         #expect(
             problems == [
-                "n2 refuses writes: its clock is -3.0s off; set it",
-                "n3 refuses writes: its clock is +3600.0s off; set it",
+                "n2 rejects writes: its clock is off by -3.0s; correct the system time",
+                "n3 rejects writes: its clock is off by +3600.0s; correct the system time",
             ])
     }
 
@@ -107,13 +107,14 @@ struct StatusTests {
         }
         #expect(
             problems { ($0.health, $0.failure) = (nil, "not within 5 s") }
-                == ["n3 does not answer: not within 5 s"])
+                == ["n3 is not responding: not within 5 s"])
         #expect(
             problems { $0.health?.problem = "not ready: recovering 7 partitions" }
                 == ["n3: not ready: recovering 7 partitions"])
         #expect(
             problems { $0.health?.memory = 47 << 20 }.first?.hasPrefix(
-                "n3 is full and refuses writes: 47.0 MiB of 48.0 MiB; raise --max-memory") == true)
+                "n3 is out of memory and rejects writes: 47.0 MiB of 48.0 MiB used;"
+                    + " raise --max-memory") == true)
         let evicting = problems { node in
             node.health?.memory = 47 << 20
             node.health?.evicts = true
@@ -127,11 +128,11 @@ struct StatusTests {
         #expect(Self.roll(seen).members.count == 3)
         #expect(
             Self.roll(seen).warnings
-                == ["n4 at h4:7946 is no member of the cluster and was left out"])
+                == ["skipped n4 at h4:7946, which is not a member of the cluster"])
         let health = Self.health(seen)
         #expect(health.isHealthy)
-        #expect(health.text.contains("  n4 at h4:7946 is no member: it waits to be let in"))
-        #expect(health.json.contains("\"remarks\":[\"n4 at"))
+        #expect(health.text.contains("  n4 at h4:7946 is not a member: it is waiting to join"))
+        #expect(health.json.contains("\"warnings\":[\"n4 at"))
     }
 
     @Test("progress is said when it changes, and at most once a second")

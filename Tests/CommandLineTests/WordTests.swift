@@ -28,10 +28,10 @@ struct WordTests {
         ] {
             let run = await ToolRun(words)
             #expect(run.code == .failure)
-            #expect(run.errors.contains("is given twice; it takes one value"), "\(words)")
+            #expect(run.errors.contains("cannot be given more than once"), "\(words)")
         }
         let node = await ToolRun(["config", "show", "--port", "1", "--port", "2"])
-        #expect(node.errors == "grepvine: --port is given twice; the last one counts\n")
+        #expect(node.errors == "grepvine: --port was given more than once; using the last value\n")
         #expect(node.output.contains("box-2"))
     }
 
@@ -55,7 +55,7 @@ struct WordTests {
         }
         let long = "$." + String(repeating: "a", count: 600)
         let run = await ToolRun(["grep", "x", "--json-path", long, "--json-path", long])
-        #expect(run.errors.contains("at most 1024 bytes together"))
+        #expect(run.errors.contains("exceed the limit of 1024 bytes in total"))
     }
 
     @Test("keys, values, prefixes and names of files keep bytes that are no text")
@@ -114,14 +114,14 @@ struct WordTests {
                     let stop = #expect(throws: CommandError.self) {
                         try ToolRun.values(command.name, ["--\(setting.flag)=\(text)"])
                     }
-                    #expect(stop?.message.contains("`\(text)` is not valid") == true)
+                    #expect(stop?.message.contains("invalid value `\(text)`") == true)
                 }
             }
         }
         for text in numbers {
             let run = await ToolRun(["expire", "k", text])
             #expect(run.code == .failure)
-            #expect(run.errors.contains("`\(text)` is no time"))
+            #expect(run.errors.contains("invalid duration `\(text)`"))
             #expect(run.errors.contains("at most 36500d"))
         }
     }
@@ -130,8 +130,8 @@ struct WordTests {
     func leadingFlags() async {
         let run = await ToolRun(["--port", "7", "--json", "config", "show", "--http-port=8"])
         #expect(run.code == .success)
-        #expect(run.output.contains("\"port\": {\"value\": \"7\""))
-        #expect(run.output.contains("\"http.port\": {\"value\": \"8\""))
+        #expect(run.output.contains("\"port\":{\"value\":\"7\""))
+        #expect(run.output.contains("\"http.port\":{\"value\":\"8\""))
         #expect(await ToolRun(["--json", "version"]).output.hasPrefix("{"))
         #expect(await ToolRun(["--nonsense", "get", "k"]).errors.contains("`--nonsense`"))
     }

@@ -105,7 +105,7 @@ struct CollectionTests {
         #expect(Self.replies(commands) == reply)
     }
 
-    private static let tooMany = "ERR value is out of range, the least is -1048576"
+    private static let tooMany = "ERR value is out of range, the minimum is -1048576"
 
     @Test(
         "streams",

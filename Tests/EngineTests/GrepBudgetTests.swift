@@ -159,7 +159,9 @@ struct GrepBudgetTests {
         http.feed(Array("GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
         #expect(http.isStreaming && test.hasOpenGreps)
         let face = TestFace(test)
-        #expect(face.call("GREP", "needle", "FILES").hasPrefix("-OOM all owners run as many"))
+        #expect(
+            face.call("GREP", "needle", "FILES").hasPrefix(
+                "-OOM all replicas have reached their limit"))
         #expect(TestHTTP(test).get("/v1/grep?pattern=x").status == 503)
         #expect(test.metrics.grep.searchesRejected == 2)
         #expect(test.metrics.grep.incomplete == [0, 0, 0, 2, 0])
@@ -275,7 +277,7 @@ struct GrepBudgetTests {
         #expect(last.contains("\"complete\":false,\"missing\":[0,1,2,"))
         #expect(last.contains("\"reasons\":[\"bytes\"],\"deadline_passed\":false,"))
         let post = http.post(
-            "/v1/grep", "{\"pattern\":\"needle\",\"files\":true,\"maxanswer\":300}")
+            "/v1/grep", "{\"pattern\":\"needle\",\"files\":true,\"maxreplybytes\":300}")
         #expect((2...6).contains(post.lines.count))
         #expect(post.lines.last?.contains("\"limit_reached\":true,\"cursor\":\"") == true)
     }

@@ -231,7 +231,7 @@ struct GrepSeenTests {
         #expect(failure(GrepQuery.maxKeyVersions, keyLength: 5) == nil)
         #expect(failure(16, keyLength: 65_535) == nil)
         let many = failure(GrepQuery.maxKeyVersions + 1, keyLength: 5)
-        #expect(many?.code == .tooLarge && many?.message.contains("10001 versions") == true)
+        #expect(many?.code == .tooLarge && many?.message.contains("10001 key versions") == true)
         let long = failure(17, keyLength: 65_535)
         #expect(long?.code == .tooLarge && long?.message.contains("1114095 bytes") == true)
     }

@@ -50,12 +50,12 @@ struct SealingTests {
         #expect(node.received == 0)
         let answers = node.takeSent()
         #expect(answers.compactMap { RejectionNotice($0[...])?.reason } == [.unknownKey])
-        #expect(node.logged.contains { $0.name == "gossip-turned-away" })
+        #expect(node.logged.contains { $0.name == "gossip-datagram-rejected" })
         // The other side hears why.
         let other = SealedNode(keys: [2], primary: 2)
         other.receive(answers[0])
         #expect(other.test.node.gossipFilter.notices == 1)
-        #expect(other.logged.contains { $0.name == "gossip-not-heard" })
+        #expect(other.logged.contains { $0.name == "gossip-rejected-by-peer" })
         #expect(other.takeSent() == [])
     }
 
@@ -163,12 +163,13 @@ struct SealingTests {
                 stranger.ping, from: Address(host: "10.0.0.7", port: UInt16(1 + round % 500)))
         }
         #expect(node.count(of: .unknownKey) == 2000)
-        #expect(node.logged.count { $0.name == "gossip-turned-away" } == 64)
+        #expect(node.logged.count { $0.name == "gossip-datagram-rejected" } == 64)
         #expect(node.takeSent().count == 64)
         node.advance(.seconds(11))
         node.receive(stranger.ping, from: Address(host: "10.0.0.7", port: 1))
         #expect(
-            node.logged.last { $0.name == "gossip-turned-away" }?.fields.last?.value == .integer(3))
+            node.logged.last { $0.name == "gossip-datagram-rejected" }?.fields.last?.value
+                == .integer(3))
     }
 
     @Test("no two datagrams of a life carry one nonce")

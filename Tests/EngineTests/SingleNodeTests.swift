@@ -147,7 +147,7 @@ struct SingleNodeTests {
         let key = String(repeating: "k", count: Key.maxLength)
         #expect(try face.value("SET \(key) v") == .simple("OK"))
         #expect(try face.value("GET \(key)").text == "v")
-        #expect(try face.value("SET \(key)k v").text?.contains("must have 1 to 65535") == true)
+        #expect(try face.value("SET \(key)k v").text?.contains("must be 1 to 65535") == true)
         #expect(face.call("SET", "", "v").hasPrefix("-ERR key is 0 bytes"))
     }
 

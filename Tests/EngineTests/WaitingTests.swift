@@ -27,7 +27,7 @@ struct WaitingTests {
         test.node.handle(.seedsDiagnosed([finding]), at: test.now)
         let event = Self.logged(test).first
         #expect(event?.level == .warning)
-        #expect(event?.name == "no-seed-answers")
+        #expect(event?.name == "seeds-unreachable")
         #expect(event?.fields.last == .init(name: "127.0.0.1:1", value: "connection refused"))
         #expect(test.unreadiness?.contains("127.0.0.1:1: connection refused") == true)
     }
@@ -76,7 +76,7 @@ struct WaitingTests {
         }
         let lines = Self.logged(test).filter { $0.name == "peer-slow" }
         #expect(lines.count == 3)
-        #expect(lines.last?.fields.last == .init(name: "again", value: 59))
+        #expect(lines.last?.fields.last == .init(name: "suppressed", value: 59))
     }
 
     private static func id(_ number: Int) -> NodeID { NodeID(high: UInt64(number), low: 1) }

@@ -185,7 +185,7 @@ struct ClusterViewTests {
         let other = ScanCursor(
             ScanCursor.start(of: Partition(number: 70)), of: AskedCluster.ids[1], since: 7)
         let refused = cluster.face.call("SCAN", "\(other.number)")
-        #expect(refused.hasPrefix("-ERR cursor \(other.number) was given by another node"))
+        #expect(refused.hasPrefix("-ERR cursor \(other.number) was issued by another node"))
     }
 }
 

@@ -185,7 +185,9 @@ struct HTTPGrepTests {
         let first = TestHTTP(test)
         first.feed(Self.search)
         let face = TestFace(test)
-        #expect(face.call("GREP", "needle").hasPrefix("-OOM 1 greps are open"))
+        #expect(
+            face.call("GREP", "needle").hasPrefix(
+                "-OOM too many concurrent greps on this node, the limit is 1 "))
         let second = TestHTTP(test).get("/v1/grep?pattern=needle")
         #expect(second.status == 503 && second.head.contains("\r\nretry-after: 1"))
         first.close()

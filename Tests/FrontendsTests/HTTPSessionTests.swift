@@ -54,42 +54,51 @@ struct HTTPSessionTests {
     }
 
     static let refusals: [Refusal] = [
-        .get("/", 404, "not-found", "there is nothing at /; there is /livez"),
-        .get("/livez/", 404, "not-found", "nothing at /livez/"),
-        .get("/v1/grep", 400, "bad-request", "there is no pattern"),
+        .get("/", 404, "not-found", "unknown path /; valid paths are /livez"),
+        .get("/livez/", 404, "not-found", "unknown path /livez/"),
+        .get("/v1/grep", 400, "bad-request", "pattern is required"),
         .get(Refusal.grep + "(", 400, "bad-pattern", "unclosed group"),
-        .get(Refusal.grep + "%4", 400, "bad-request", "an escape in the query is malformed"),
-        .get(Refusal.grep + "%ff", 400, "bad-request", "the pattern is not UTF-8"),
-        .get(Refusal.grep + "a&pattern=b", 400, "bad-request", "pattern is given twice"),
-        .get(Refusal.grep + "a&limit=x", 400, "bad-request", "limit takes a whole number"),
-        .get(Refusal.grep + "a&limit=0", 400, "bad-request", "limit is 0, it must be 1 to"),
-        .get(Refusal.grep + "a&limt=1", 400, "bad-request", "unknown option 'limt'; there is"),
-        .get(Refusal.grep + "a&word=yes", 400, "bad-request", "word takes true or false"),
-        .get(Refusal.grep + "a&count&files", 400, "bad-request", "count and files exclude"),
-        .get(Refusal.grep + "a&cursor=AbC", 400, "bad-cursor", "the cursor is damaged"),
+        .get(
+            Refusal.grep + "%4", 400, "bad-request",
+            "invalid percent-encoding in the query string"),
+        .get(Refusal.grep + "%ff", 400, "bad-request", "pattern is not valid UTF-8"),
+        .get(
+            Refusal.grep + "a&pattern=b", 400, "bad-request",
+            "pattern is specified more than once"),
+        .get(Refusal.grep + "a&limit=x", 400, "bad-request", "limit must be an integer"),
+        .get(
+            Refusal.grep + "a&limit=0", 400, "bad-request", "limit is 0, it must be between 1 and"),
+        .get(
+            Refusal.grep + "a&limt=1", 400, "bad-request",
+            "unknown option 'limt'; valid options are"),
+        .get(Refusal.grep + "a&word=yes", 400, "bad-request", "word must be true or false"),
+        .get(
+            Refusal.grep + "a&count&files", 400, "bad-request",
+            "count and files are mutually exclusive"),
+        .get(Refusal.grep + "a&cursor=AbC", 400, "bad-cursor", "cursor is corrupt"),
         .get(Refusal.grep + "a&glob=%5B", 400, "bad-pattern", "glob"),
         .post("", "invalid JSON at byte 0: expected a value"),
         .post("[]", "invalid JSON at byte 0: expected an object"),
-        .post("{\"pattern\":1}", "pattern takes a string, it was a number"),
-        .post("{\"pattern\":\"a\",\"limit\":1.5}", "limit takes a whole number"),
-        .post("{\"pattern\":\"a\",\"limit\":\"1\"}", "limit takes a number, it was a string"),
-        .post("{\"pattern\":\"a\",\"word\":1}", "word takes true or false, it was a number"),
-        .post("{\"pattern\":\"a\",\"glob\":[1]}", "glob takes a string or an array of strings"),
-        .post("{\"pattern\":\"a\",\"pattern\":\"b\"}", "the name \"pattern\" comes twice"),
+        .post("{\"pattern\":1}", "pattern must be a string, got a number"),
+        .post("{\"pattern\":\"a\",\"limit\":1.5}", "limit must be an integer"),
+        .post("{\"pattern\":\"a\",\"limit\":\"1\"}", "limit must be a number, got a string"),
+        .post("{\"pattern\":\"a\",\"word\":1}", "word must be true or false, got a number"),
+        .post("{\"pattern\":\"a\",\"glob\":[1]}", "glob must be a string or an array of strings"),
+        .post("{\"pattern\":\"a\",\"pattern\":\"b\"}", "duplicate member name \"pattern\""),
         .post("{\"pattern\":\"a\",\"near\":\"b\"}", "unknown option 'near'"),
         Refusal(
             request: "DELETE /v1/grep HTTP/1.1\r\nHost: a\r\n\r\n", status: 405,
-            code: "method-not-allowed", detail: "/v1/grep takes GET, HEAD, POST"),
+            code: "method-not-allowed", detail: "/v1/grep accepts GET, HEAD, POST"),
         Refusal(
             request: "POST /livez HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nab",
-            status: 405, code: "method-not-allowed", detail: "/livez takes GET, HEAD"),
+            status: 405, code: "method-not-allowed", detail: "/livez accepts GET, HEAD"),
         Refusal(
             request: "POST /v1/grep?pattern=a HTTP/1.1\r\nHost: a\r\n\r\n", status: 400,
-            code: "bad-request", detail: "in the body and none in the query"),
+            code: "bad-request", detail: "in the body, not in the query string"),
         Refusal(
             request: "POST /v1/grep HTTP/1.1\r\nHost: a\r\nContent-Type: text/plain\r\n"
                 + "Content-Length: 1\r\n\r\na",
-            status: 415, code: "unsupported-media-type", detail: "send application/json"),
+            status: 415, code: "unsupported-media-type", detail: "it must be application/json"),
         Refusal(
             request: "POST /v1/grep HTTP/1.1\r\nHost: a\r\nContent-Length: 1048577\r\n\r\n",
             status: 413, code: "too-large", detail: "the body has 1048577 bytes, the limit is",

@@ -64,7 +64,8 @@ struct OperatingTests {
     @Test(
         "CONFIG SET changes all that it names, or nothing",
         arguments: [
-            (["maxmemory", "5"], "set it when the node starts"), (["odd", "5"], "Unknown option"),
+            (["maxmemory", "5"], "cannot be changed at run time"),
+            (["odd", "5"], "Unknown option"),
             (["slowlog-max-len", "-1"], "is negative"),
             (["slowlog-max-len", "7", "slowlog-max-len", "x"], "couldn't be parsed"),
         ])
@@ -80,7 +81,7 @@ struct OperatingTests {
         let face = TestFace(TestNode())
         #expect(try face.value("ACL WHOAMI").text == "default")
         #expect(try face.value("ACL CAT hyperloglog").elements?.count == 3)
-        #expect(face.call("ACL", "SETUSER", "x").hasPrefix("-ERR ACL SETUSER is not there"))
+        #expect(face.call("ACL", "SETUSER", "x").hasPrefix("-ERR ACL SETUSER is not supported"))
         #expect(try face.value("MODULE LIST").elements?.isEmpty == true)
     }
 
@@ -88,11 +89,11 @@ struct OperatingTests {
     func longChannel() {
         let face = TestFace(TestNode())
         let channel = String(repeating: "c", count: 65_536)
-        #expect(face.call("PUBLISH", channel, "x").hasPrefix("-ERR a channel has at most"))
+        #expect(face.call("PUBLISH", channel, "x").hasPrefix("-ERR channel name is 65536 bytes"))
         #expect(face.call("PUBLISH", String(channel.dropLast()), "x") == ":0\r\n")
         let reply = face.complete([
             "EVAL", "return redis.call('publish', ARGV[1], 'x')", "0", channel,
         ])
-        #expect(reply.contains("a channel has at most"))
+        #expect(reply.contains("channel name is 65536 bytes"))
     }
 }

@@ -116,21 +116,22 @@ struct RESPGrepTests {
     @Test(
         "mistakes are named",
         arguments: [
-            ("GREP a(", "unclosed group"), ("GREP a LIMIT", "limit takes a value"),
-            ("GREP a LIMIT x", "limit takes a whole number"),
-            ("GREP a LIMIT 0", "limit is 0, it must be 1 to 2147483647"),
-            ("GREP a CONTEXT -1", "context is -1, it must be 0 to 10000"),
-            ("GREP a TIMEOUT 600001", "timeout is 600001, it must be 1 to 600000"),
-            ("GREP a COUNT FILES", "count and files exclude each other"),
-            ("GREP a CONTEXT 1 AFTER 1", "context and after exclude each other"),
-            ("GREP a WORD WORD", "word is given twice"), ("GREP a NEAR b", "unknown option 'near'"),
+            ("GREP a(", "unclosed group"), ("GREP a LIMIT", "limit requires a value"),
+            ("GREP a LIMIT x", "limit must be an integer"),
+            ("GREP a LIMIT 0", "limit is 0, it must be between 1 and 2147483647"),
+            ("GREP a CONTEXT -1", "context is -1, it must be between 0 and 10000"),
+            ("GREP a TIMEOUT 600001", "timeout is 600001, it must be between 1 and 600000"),
+            ("GREP a COUNT FILES", "count and files are mutually exclusive"),
+            ("GREP a CONTEXT 1 AFTER 1", "context and after are mutually exclusive"),
+            ("GREP a WORD WORD", "word is specified more than once"),
+            ("GREP a NEAR b", "unknown option 'near'"),
             ("GREP a TYPE xml", "type is 'xml', it must be bytes, text or json"),
-            ("GREP a GLOB [", "glob"), ("GREP a CURSOR b", "the cursor is damaged"),
-            ("GREP a CURSOR", "cursor takes a value"),
+            ("GREP a GLOB [", "glob"), ("GREP a CURSOR b", "cursor is corrupt"),
+            ("GREP a CURSOR", "cursor requires a value"),
             ("GREP a JSONPATH x", "a JSON path begins with $"),
             ("GREP a JSONPATH $.a=='x JSONPATH $.b'", "expected =="),
-            ("GREP a ATLEAST k", "atleast takes a key and a version"),
-            ("GREP a ATLEAST k 7", "atleast takes a key and a version as Grepvine printed it"),
+            ("GREP a ATLEAST k", "atleast requires a key and a version"),
+            ("GREP a ATLEAST k 7", "atleast must be a key and a version as returned by Grepvine"),
         ])
     func mistakes(_ command: String, _ reason: String) throws {
         guard case .error(let text) = try Self.face().value(command) else {
@@ -143,7 +144,7 @@ struct RESPGrepTests {
     @Test("a pattern that is not UTF-8 is refused")
     func binaryPattern() {
         let command = Array("*2\r\n$4\r\nGREP\r\n$1\r\n".utf8) + [0xff] + Array("\r\n".utf8)
-        #expect(Self.face().send(command) == "-ERR the pattern is not UTF-8\r\n")
+        #expect(Self.face().send(command) == "-ERR pattern is not valid UTF-8\r\n")
     }
 
     @Test("replies keep the order of a pipeline, however it is cut")

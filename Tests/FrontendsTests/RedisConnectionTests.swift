@@ -60,7 +60,7 @@ struct RedisConnectionTests {
             ("EXPIRE k ten", "ERR value is not an integer"),
             ("EXPIRE k 10 SOON", "ERR Unsupported option SOON"), ("SCAN x", "ERR invalid cursor"),
             ("SCAN 0 COUNT 0", "ERR value is not an integer"), ("SCAN 0 LIKE", "ERR syntax error"),
-            ("CONSISTENCY MOST", "ERR CONSISTENCY takes"), ("HELLO 4", "NOPROTO"),
+            ("CONSISTENCY MOST", "ERR syntax error, expected CONSISTENCY"), ("HELLO 4", "NOPROTO"),
             ("HELLO 3 AUTH a b", "WRONGPASS"), ("AUTH secret", "ERR AUTH"),
             ("CONFIG SET a b", "ERR Unknown option"),
             ("CLUSTER MEET", "ERR unknown subcommand"), ("CLIENT KILL", "ERR unknown subcommand"),

@@ -99,7 +99,7 @@ struct ScriptTests {
                 "*4\r\n:1\r\n$1\r\na\r\n*1\r\n:3\r\n*0\r\n"
             ),
             ("return cmsgpack.unpack(cmsgpack.pack({a={b={1,2}}})).a.b[2]", ":2\r\n"),
-            ("return cmsgpack.unpack('\\221')", "-ERR cmsgpack.unpack: msgpack is cut off\r\n"),
+            ("return cmsgpack.unpack('\\221')", "-ERR cmsgpack.unpack: msgpack is truncated\r\n"),
             (
                 "redis.call('set', KEYS[1], 1700000000123456) return redis.call('get', KEYS[1])",
                 "$16\r\n1700000000123456\r\n"

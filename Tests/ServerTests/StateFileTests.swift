@@ -76,7 +76,7 @@ struct StateFileTests {
             for content in [[], Array(StateFile.encode(Self.state).dropLast(7))] {
                 try Data(content).write(to: URL(fileURLWithPath: directory + "/state"))
                 let error = #expect(throws: DataDirectoryError.self) { try file.read() }
-                #expect(error?.description.contains("/state is damaged; restore it") == true)
+                #expect(error?.description.contains("/state is corrupt; restore it") == true)
             }
         }
     }

@@ -113,7 +113,7 @@ struct SeedTests {
         options.plantedBug = .staleSearches
         let found = (1...100 as ClosedRange<UInt64>).first { seed in
             Simulation.run(seed: seed, options: options).violations.contains {
-                $0.contains("older than") || $0.contains("was certain")
+                $0.contains("older than") || $0.contains("lost write")
             }
         }
         #expect(found != nil)
@@ -121,7 +121,7 @@ struct SeedTests {
 
     @Test("values really go for room where memory is scarce (E1)")
     func evictionsHappen() {
-        #expect(Simulation.run(seed: 7).faults["value that went for room", default: 0] > 0)
+        #expect(Simulation.run(seed: 7).faults["evicted value", default: 0] > 0)
     }
 
     @Test("the faults of a plan really happen", arguments: SimulationPlan.Fault.allCases)

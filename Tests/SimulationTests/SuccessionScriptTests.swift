@@ -98,7 +98,7 @@ struct SuccessionScriptTests {
         pass(20)
         #expect(simulator.machines[3].process?.node.topology == nil)
         let reason = waiting(3)
-        #expect(reason?.contains("--replace NAME (away: n2)") == true)
+        #expect(reason?.contains("--replace NAME (down: n2)") == true)
     }
 
     @Test("a member that was replaced while it was cut off is not counted, and ends (S1, R5)")

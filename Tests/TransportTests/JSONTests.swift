@@ -31,18 +31,19 @@ struct JSONTests {
         "what is no JSON says where and why",
         arguments: [
             ("", 0, "expected a value"), ("nul", 0, "expected a value"),
-            ("01", 1, "something follows the value"), ("1.", 2, "expected a value"),
+            ("01", 1, "unexpected characters after the value"), ("1.", 2, "expected a value"),
             ("-", 1, "expected a value"), ("+1", 0, "expected a value"),
-            ("1e999", 5, "the number is out of range"), ("[1,]", 3, "expected a value"),
+            ("1e999", 5, "number out of range"), ("[1,]", 3, "expected a value"),
             ("[1 2]", 3, "expected a comma or ]"), ("{1:2}", 1, "expected a name"),
             ("{\"a\" 1}", 5, "expected a colon"), ("{\"a\":1,}", 7, "expected a name"),
-            ("{\"a\":1,\"a\":2}", 10, "the name \"a\" comes twice"),
-            ("\"a", 2, "expected the end of the string"),
-            ("\"a\nb\"", 2, "a control character stands in a string"),
-            ("\"\\x\"", 3, "an unknown escape"), ("\"\\u12\"", 5, "expected four hexadecimal"),
-            ("\"\\ud800\"", 7, "half of a surrogate pair"),
-            ("\"\\ud800\\u0041\"", 13, "half of a surrogate pair"),
-            ("\"\\udc00\"", 7, "half of a surrogate pair"), ("1 1", 2, "something follows"),
+            ("{\"a\":1,\"a\":2}", 10, "duplicate member name \"a\""),
+            ("\"a", 2, "unterminated string"),
+            ("\"a\nb\"", 2, "unescaped control character in a string"),
+            ("\"\\x\"", 3, "invalid escape sequence"),
+            ("\"\\u12\"", 5, "expected four hexadecimal"),
+            ("\"\\ud800\"", 7, "unpaired UTF-16 surrogate"),
+            ("\"\\ud800\\u0041\"", 13, "unpaired UTF-16 surrogate"),
+            ("\"\\udc00\"", 7, "unpaired UTF-16 surrogate"), ("1 1", 2, "unexpected characters"),
         ])
     func errors(_ text: String, _ offset: Int, _ reason: String) {
         do throws(JSONError) {
@@ -55,7 +56,7 @@ struct JSONTests {
 
     @Test("text that is not UTF-8 and nesting without end are refused")
     func bounds() {
-        #expect(throws: JSONError(reason: "the string is not UTF-8", offset: 3)) {
+        #expect(throws: JSONError(reason: "string is not valid UTF-8", offset: 3)) {
             try Self.decode([0x22, 0xff, 0x22])
         }
         let depth = JSONValue.maxDepth
@@ -63,7 +64,10 @@ struct JSONTests {
             String(repeating: "[", count: count) + String(repeating: "]", count: count)
         }
         #expect(throws: Never.self) { try Self.decode(nested(depth).utf8) }
-        #expect(throws: JSONError(reason: "nested deeper than \(depth)", offset: depth + 1)) {
+        #expect(
+            throws: JSONError(
+                reason: "nesting depth exceeds the limit of \(depth)", offset: depth + 1)
+        ) {
             try Self.decode(nested(depth + 1).utf8)
         }
         #expect(throws: JSONError.self) { try Self.decode(nested(1 << 20).utf8) }

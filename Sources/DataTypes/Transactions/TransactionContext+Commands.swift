@@ -126,7 +126,9 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             let channel = try arguments[1]
             guard channel.count <= maxChannelLength else {
-                throw CommandFailure(text: "ERR a channel has at most \(maxChannelLength) bytes")
+                throw CommandFailure(
+                    text: "ERR channel name is \(channel.count) bytes, the limit is"
+                        + " \(maxChannelLength)")
             }
             transaction.messages.append((channel, try arguments[2]))
             return .integer(0)

@@ -25,10 +25,8 @@ struct GrepOutcome: Hashable {
         let continuationHint = cursor.map { "; continue with --cursor \($0)" } ?? ""
         var messages: [String] = []
         if !summary.isComplete {
-            messages.append(
-                "incomplete:"
-                    + " \(Self.describeMissing(summary))\(summary.deadlinePassed ? continuationHint : "")"
-            )
+            let hint = summary.deadlinePassed ? continuationHint : ""
+            messages.append("incomplete: \(Self.describeMissing(summary))\(hint)")
         }
         if summary.limitReached, let query {
             messages.append(

@@ -27,12 +27,12 @@ struct FenceTests {
         #expect(metric("tombstones") == "40")
         test.advance(.seconds(120))
         #expect(tombstones == 40)
-        #expect(metric("fence_age_seconds") == "120")
+        #expect(metric("tombstone_gc_lag_seconds") == "120")
         test.advance(.seconds(200))
         #expect(tombstones == 0)
         #expect(metric("tombstones") == "0")
-        #expect(metric("purged_total") == "40")
-        #expect(metric("fence_age_seconds") == "0")
+        #expect(metric("tombstone_gc_purged_total") == "40")
+        #expect(metric("tombstone_gc_lag_seconds") == "0")
         #expect(
             test.metrics.tombstoneGC.completedRounds > 0
                 && test.metrics.tombstoneGC.abandonedRounds == 0)
