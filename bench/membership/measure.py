@@ -109,8 +109,7 @@ class Grepvine:
         packets, size = 0, 0
         for line in text.splitlines():
             name = line.split("{")[0].split()[0] if line else ""
-            if name.removeprefix("grepvine_gossip_sent_") in ("total", "packets_total") \
-                    and "stream" not in line:
+            if name == "grepvine_gossip_sent_packets_total" and "stream" not in line:
                 packets += int(line.split()[1])
             elif name == "grepvine_gossip_sent_bytes_total":
                 size += int(line.split()[1])
@@ -328,17 +327,17 @@ def main():
     parser.add_argument("--grepvine", help="path to the grepvine binary")
     parser.add_argument("--memberlist", help="path to the binary built from memberlist.go")
     parser.add_argument("--what", default="traffic,kill,unplug,partition")
-    parser.add_argument("--sealed", dest="encrypt", action="store_true",
+    parser.add_argument("--encrypt", action="store_true",
                         help="encrypt gossip in both systems")
     parser.add_argument("--nodes", type=int, default=20)
     parser.add_argument("--turns", type=int, default=5, help="number of crashes of each kind")
-    parser.add_argument("--settle", dest="warm_up", type=int, default=30,
+    parser.add_argument("--warm-up", type=int, default=30,
                         help="idle seconds before measuring")
     parser.add_argument("--window", type=int, default=60, help="seconds to measure traffic; the"
                         " default covers two of memberlist's push/pull exchanges")
-    parser.add_argument("--apart", dest="partition_seconds", type=int, default=60,
+    parser.add_argument("--partition-seconds", type=int, default=60,
                         help="partition duration in seconds")
-    parser.add_argument("--patience", dest="timeout", type=int, default=60,
+    parser.add_argument("--timeout", type=int, default=60,
                         help="convergence timeout in seconds")
     options = parser.parse_args()
     options.what = options.what.split(",")

@@ -381,9 +381,10 @@ def count_mismatches(cluster, groups):
 
 # Metrics that must not change on an idle cluster, where anti-entropy runs but finds no differences.
 IDLE_METRICS = re.compile(
-    r"topology_epoch|repairs_total|repair_exchanges|repair_differences|read_repairs|hints|restamps"
-    r"|recovering|sync_sent|write_failures|read_failures|outbox_dropped|fenced_|purged"
-    r"|versions_reused|invalid_frames|clock_refused|members\{|chaos_")
+    r"topology_epoch|repairs_total|repair_exchanges|repair_differences|read_repairs|hints"
+    r"|write_timestamp_retries|recovering|sync_sent|write_failures|read_failures|outbox_dropped"
+    r"|tombstone_gc_rejected_|tombstone_gc_purged|versions_reused|invalid_frames"
+    r"|timestamps_rejected|members\{|chaos_")
 
 
 def idle_counters(cluster):
