@@ -2,12 +2,13 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-/// The client's machine has another time than the nodes.
-@Suite("Lifetimes on a client whose clock is wrong", .timeLimit(.minutes(1)))
+/// Tests expiry when the client's wall clock differs from the nodes' clocks.
+@Suite("TTLs under client clock skew", .timeLimit(.minutes(1)))
 struct ClusterTimeTests {
     private static let key = Key("grape")
 
-    /// Three owners whose clocks are ahead of the client's, and a client connected to them.
+    /// Runs `body` with a client connected to three owners whose clocks are `offset` ahead of its
+    /// own.
     private func withOwners(
         ahead offset: Duration, _ body: (Client, FakeCluster) async throws -> Void
     ) async throws {
@@ -34,7 +35,9 @@ struct ClusterTimeTests {
         }
     }
 
-    @Test("a node counts the lifetime of what is written", arguments: [-5400, 90])
+    @Test(
+        "with a skewed clock the client leaves a relative TTL for a node to resolve",
+        arguments: [-5400, 90])
     func relative(seconds: Int) async throws {
         try await withOwners(ahead: .seconds(seconds)) { client, cluster in
             try await client.set(
@@ -47,8 +50,8 @@ struct ClusterTimeTests {
         }
     }
 
-    @Test("with clocks that agree the client writes by itself, and counts from the stamp")
-    func agreeing() async throws {
+    @Test("without skew the client coordinates the write and adds the TTL to its timestamp")
+    func synchronisedClocks() async throws {
         try await withOwners(ahead: .zero) { client, cluster in
             try await client.set(
                 Self.key, [1], expiration: .after(.seconds(60)), consistency: .all)
@@ -60,7 +63,7 @@ struct ClusterTimeTests {
         }
     }
 
-    @Test("what is left of a lifetime is told by the cluster's time", arguments: [-5400, 0, 90])
+    @Test("the remaining TTL is computed from cluster time", arguments: [-5400, 0, 90])
     func remaining(seconds: Int) async throws {
         let offset = Duration.seconds(seconds)
         try await withOwners(ahead: offset) { client, cluster in
@@ -69,11 +72,11 @@ struct ClusterTimeTests {
                 node.onRequest { _ in
                     var entry = FakeCluster.entry("v")
                     entry.expiry = expiry
-                    return .answer(.entry(entry))
+                    return .reply(.entry(entry))
                 }
             }
             guard case .remaining(let time) = try await client.ttl(Self.key) else {
-                Issue.record("no time is left")
+                Issue.record("expected a remaining TTL")
                 return
             }
             #expect(time <= .seconds(1000) && time > .seconds(900))

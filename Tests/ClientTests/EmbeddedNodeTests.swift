@@ -3,7 +3,7 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
-@Suite("A node inside a program", .timeLimit(.minutes(2)))
+@Suite("Embedded node", .timeLimit(.minutes(2)))
 struct EmbeddedNodeTests {
     private static var configuration: ServerConfiguration {
         var configuration = ServerConfiguration()
@@ -14,7 +14,7 @@ struct EmbeddedNodeTests {
         return configuration
     }
 
-    @Test("it is ready when the closure begins, serves it, and is gone when it returns")
+    @Test("withServer runs its closure with a ready node and stops the node afterwards")
     func withNode() async throws {
         var address: Address?
         let text = try await withServer(Self.configuration) { server in
@@ -33,7 +33,7 @@ struct EmbeddedNodeTests {
         }
     }
 
-    @Test("cancelling the task that runs it ends it well, and the program's log hears of it")
+    @Test("cancelling run() stops the node cleanly and logs the shutdown")
     func cancelled() async throws {
         let events = Journal<NodeLogEvent>()
         let server = try Server(Self.configuration) { events.add($0) }
@@ -54,14 +54,14 @@ struct EmbeddedNodeTests {
         #expect(late?.code == .notReady)
     }
 
-    @Test("two without a name on ports that the system chose are two")
+    @Test("two unnamed nodes on ephemeral ports get distinct names")
     func names() throws {
         let servers = try (0..<2).map { _ in try Server(Self.configuration) { _ in } }
         let names = Set(servers.map(\.configuration.node.name))
         #expect(names.count == 2 && !names.contains(""))
     }
 
-    @Test("several keys are read at once, also more than may be under way")
+    @Test("a multi-key get works with more keys than maxInFlight")
     func severalKeys() async throws {
         try await withServer(Self.configuration) { server in
             var configuration = ClientConfiguration(seeds: [server.address])

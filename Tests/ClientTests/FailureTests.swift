@@ -2,9 +2,9 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("When things go wrong", .timeLimit(.minutes(1)))
+@Suite("Client failure handling", .timeLimit(.minutes(1)))
 struct FailureTests {
-    @Test("a read that is not answered in time fails as timed out and changed nothing")
+    @Test("a read timeout is a definite failure")
     func readTimeout() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -18,7 +18,7 @@ struct FailureTests {
         }
     }
 
-    @Test("a write that is not answered in time may have happened")
+    @Test("a write timeout is an indefinite failure: the write may have been applied")
     func writeTimeout() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -31,7 +31,7 @@ struct FailureTests {
         }
     }
 
-    @Test("the node learns how long the client will wait, a little less than that")
+    @Test("a request carries a deadline slightly shorter than the client's timeout")
     func deadlineOnTheWire() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -42,8 +42,8 @@ struct FailureTests {
         #expect((10_000...19_950).contains(deadline))
     }
 
-    @Test("an answer after the deadline disturbs nobody")
-    func lateAnswer() async throws {
+    @Test("a reply that arrives after its deadline does not affect other calls")
+    func lateReply() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
@@ -52,15 +52,15 @@ struct FailureTests {
             _ = await thrown { try await client.get("slow", timeout: .seconds(1)) }
             async let quick = client.get("quick")
             let exchanges = await cluster.nodes[0].data(2)
-            cluster.nodes[0].answer(exchanges[0], .entry(FakeCluster.entry("slow")))
-            cluster.nodes[0].answer(exchanges[1], .entry(FakeCluster.entry("quick")))
+            cluster.nodes[0].reply(exchanges[0], .entry(FakeCluster.entry("slow")))
+            cluster.nodes[0].reply(exchanges[1], .entry(FakeCluster.entry("quick")))
             let text = try await quick?.text
             #expect(text == "quick")
         }
         #expect(cluster.nodes[0].hellos.all.count == 1)
     }
 
-    @Test("cancelling a call ends it at once and leaves the others alive")
+    @Test("cancelling a call ends it immediately and does not affect other calls")
     func cancellation() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -74,15 +74,15 @@ struct FailureTests {
             let failure = await doomed.value
             #expect(failure?.code == .cancelled)
             #expect(failure?.isDefinite == false)
-            cluster.nodes[0].answer(first[0], .written(FakeCluster.receipt))
-            cluster.nodes[0].answer(all[1], .entry(FakeCluster.entry("alive")))
+            cluster.nodes[0].reply(first[0], .written(FakeCluster.receipt))
+            cluster.nodes[0].reply(all[1], .entry(FakeCluster.entry("alive")))
             let text = try await other?.text
             #expect(text == "alive")
         }
         #expect(cluster.nodes[0].hellos.all.count == 1)
     }
 
-    @Test("a call of a task that was cancelled before is never sent")
+    @Test("a call from an already cancelled task is never sent")
     func cancelledBefore() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -100,7 +100,7 @@ struct FailureTests {
         #expect(cluster.nodes[0].data.count == 2)
     }
 
-    @Test("answers may come in any order")
+    @Test("replies may arrive in any order")
     func outOfOrder() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -114,14 +114,14 @@ struct FailureTests {
             }
             for exchange in await cluster.nodes[0].data(20).reversed() {
                 guard case .get(let key, _, _) = exchange.request else { continue }
-                cluster.nodes[0].answer(exchange, .entry(FakeCluster.entry("\(key)")))
+                cluster.nodes[0].reply(exchange, .entry(FakeCluster.entry("\(key)")))
             }
             let all = try await texts
             #expect(all == Array(repeating: true, count: 20))
         }
     }
 
-    @Test("a connection lost under a write makes the write indefinite, and it is not sent again")
+    @Test("a write whose connection is lost fails as indefinite and is not retried")
     func lostWrite() async throws {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
@@ -137,19 +137,19 @@ struct FailureTests {
         #expect(cluster.nodes[1].data.isEmpty)
     }
 
-    @Test("a connection lost under a read sends the read to another owner")
+    @Test("a read whose connection is lost is retried on another owner")
     func lostRead() async throws {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1, replicas: 2)
-        cluster.nodes[0].onRequest { $0.isTopology ? .answer(.topology(topology)) : .close }
+        cluster.nodes[0].onRequest { $0.isTopology ? .reply(.topology(topology)) : .close }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let text = try await client.get(cluster.key(ownedBy: 0))?.text
             #expect(text == "n2")
         }
     }
 
-    @Test("a node that restarts is found again")
+    @Test("the client reconnects after a node closes the connection")
     func reconnects() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -163,28 +163,28 @@ struct FailureTests {
         #expect(cluster.nodes[0].hellos.all.count == 2)
     }
 
-    @Test("what a node says about a write reaches the caller whole")
+    @Test("a write failure reported by a node reaches the caller unchanged")
     func failureFromNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let told = Failure(
+        let nodeFailure = Failure(
             .timedOut, "1 of 2 acks", isDefinite: false, version: FakeCluster.version, epoch: 1)
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest {
-            .answer($0.isTopology ? .topology(topology) : .failure(told))
+            .reply($0.isTopology ? .topology(topology) : .failure(nodeFailure))
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
-            #expect(failure == told)
+            #expect(failure == nodeFailure)
         }
     }
 
-    @Test("an answer to another question is a failure, not a crash")
-    func wrongAnswer() async throws {
+    @Test("a reply of the wrong type is a failure, not a crash")
+    func mismatchedReply() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1)
-        cluster.nodes[0].onRequest { .answer($0.isTopology ? .topology(topology) : .members([])) }
+        cluster.nodes[0].onRequest { .reply($0.isTopology ? .topology(topology) : .members([])) }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let read = await thrown { try await client.get("k") }
             #expect(read?.code == .badResponse)

@@ -1,11 +1,11 @@
 import GrepvineClient
 import GrepvineTransport
 
-/// A few scripted nodes that agree on a topology.
+/// A set of scripted nodes that share one topology.
 struct FakeCluster {
     let nodes: [FakeNode]
 
-    /// By default each node answers reads with its name and accepts writes.
+    /// Starts `count` nodes. By default, each replies to reads with its name and accepts writes.
     init(_ count: Int, replicas: Int = 1, host: String = FakeNode.unusedHost()) throws {
         nodes = try (1...count).map { try FakeNode($0, host: host) }
         let topology = topology(epoch: 1, replicas: replicas)
@@ -14,7 +14,8 @@ struct FakeCluster {
 
     var seeds: [Address] { nodes.map(\.address) }
 
-    /// Partition p belongs to the nodes p, p + 1, … modulo their number, `shift` further on.
+    /// Returns a topology that assigns partition p to nodes p + shift, p + shift + 1, … modulo the
+    /// node count.
     func topology(epoch: UInt64, replicas: Int = 1, shift: Int = 0) -> Topology {
         let table = (0..<Partition.count).flatMap { partition in
             (0..<replicas).map { UInt16((partition + $0 + shift) % nodes.count) }
@@ -22,7 +23,7 @@ struct FakeCluster {
         let topology = Topology(
             cluster: "vines", clusterID: NodeID(high: 9, low: 9), epoch: epoch,
             replicas: replicas, members: nodes.map(\.member), ownerTable: table)
-        guard let topology else { preconditionFailure("the fake contradicts itself") }
+        guard let topology else { preconditionFailure("the fake topology is invalid") }
         return topology
     }
 
@@ -30,25 +31,25 @@ struct FakeCluster {
     func key(ownedBy node: Int, _ salt: Int = 0) -> Key {
         let keys = (salt * 10_000..<(salt + 1) * 10_000).lazy.map { Key("key-\($0)") }
         guard let key = keys.first(where: { Int(Partition(of: $0).number) % nodes.count == node })
-        else { preconditionFailure("ten thousand keys miss node \(node)") }
+        else { preconditionFailure("none of 10,000 keys is owned by node \(node)") }
         return key
     }
 
-    /// From now on only questions for the topology are answered.
+    /// Makes every node reply to topology requests only and hold all other requests.
     func holdData() {
         let topology = topology(epoch: 1, replicas: min(2, nodes.count))
         for node in nodes {
-            node.onRequest { $0.isTopology ? .answer(.topology(topology)) : .hold }
+            node.onRequest { $0.isTopology ? .reply(.topology(topology)) : .hold }
         }
     }
 
     func stop() { for node in nodes { node.stop() } }
 
     static func script(_ node: FakeNode, _ topology: Topology) -> FakeNode.Script {
-        { [name = node.name] exchange in .answer(answer(exchange.request, name, topology)) }
+        { [name = node.name] exchange in .reply(response(exchange.request, name, topology)) }
     }
 
-    static func answer(_ request: Request, _ name: String, _ topology: Topology) -> Response {
+    static func response(_ request: Request, _ name: String, _ topology: Topology) -> Response {
         switch request {
         case .get: .entry(entry(name))
         case .set, .delete, .expire: .written(receipt)
@@ -70,32 +71,32 @@ struct FakeCluster {
             mayBeStale: false)
     }
 
-    /// An address where nobody listens: the system never hands out port 1.
+    /// Returns an address without a listener: the system never assigns port 1.
     static func deadAddress() -> Address { Address(host: FakeNode.unusedHost(), port: 1) }
 }
 
-extension FakeNode.Exchange {
+extension FakeNode.ReceivedRequest {
     var isTopology: Bool { request == .topology }
 }
 
 extension FakeNode {
-    /// The requests so far that are not about the topology.
-    var data: [Exchange] { requests.all.filter { !$0.isTopology } }
+    /// The requests received so far, excluding topology requests.
+    var data: [ReceivedRequest] { requests.all.filter { !$0.isTopology } }
 
     var dataRequests: [Request] { data.map(\.request) }
 
     /// Waits until `stop` has taken effect.
-    func isGone() async { await stopped.count(1) }
+    func waitUntilStopped() async { await stopped.count(1) }
 
-    /// Waits for `count` requests that are not about the topology.
+    /// Waits until `count` requests have arrived, excluding topology requests.
     @discardableResult
-    func data(_ count: Int) async -> [Exchange] {
+    func data(_ count: Int) async -> [ReceivedRequest] {
         let all = await requests.first { $0.filter { !$0.isTopology }.count >= count }
         return all.filter { !$0.isTopology }
     }
 }
 
-/// The failure that `body` throws; nil when it throws none.
+/// Returns the `Failure` that `body` throws, or nil if it throws none.
 func thrown<Value>(_ body: () async throws -> Value) async -> Failure? {
     do {
         _ = try await body()

@@ -2,19 +2,19 @@ import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// A scripted node on a real loopback socket, in a thread of its own.
+/// A scripted node that serves a real loopback socket on its own thread.
 final class FakeNode: @unchecked Sendable {
-    // Sendable: what stands below "the thread's own" belongs to the thread; the script is under
-    // the lock.
+    // Sendable: the scripts are guarded by `lock`, and only the node's thread uses the properties
+    // under "Confined to the node's thread".
 
-    /// One request as it came in.
-    struct Exchange: Sendable {
+    /// A request received from a client.
+    struct ReceivedRequest: Sendable {
         var connection: UInt64
         var header: FrameHeader
         var request: Request
     }
 
-    /// One question of the data path as it came in, from a client that coordinates by itself.
+    /// A replica read or write received from a client that acts as its own coordinator.
     struct OwnerFrame: Sendable {
         enum Body: Hashable, Sendable {
             case read(Key, wantsValue: Bool)
@@ -27,62 +27,62 @@ final class FakeNode: @unchecked Sendable {
     }
 
     enum OwnerReaction {
-        /// Nil for no owner, at the epoch of the frame.
+        /// Replies to a read. A nil reply means that the node is not an owner at `epoch`.
         case read(ReplicaReadReply?, epoch: UInt64 = 0)
         case write(WriteCoordinator.Reply, epoch: UInt64 = 0)
-        case silence
+        case noReply
         case close
     }
 
     typealias OwnerScript = @Sendable (OwnerFrame.Body) -> OwnerReaction
 
     enum Reaction {
-        case answer(Response)
-        /// Later, with `answer`, or never.
+        case reply(Response)
+        /// Sends no reply. The test may send one later with `reply(_:_:)`.
         case hold
         case close
-        /// These bytes, as they are.
+        /// Sends these bytes verbatim.
         case raw([UInt8])
     }
 
-    /// What a node says to a hello.
-    enum Greeting {
+    /// The node's reaction to a client's hello.
+    enum HandshakeBehaviour {
         case welcome(
             version: UInt16 = ProtocolVersion.supported.upperBound, keepsAllInMemory: Bool = false)
-        case refuse(Failure)
+        case reject(Failure)
         case raw([UInt8])
-        case silence
+        case noReply
     }
 
     private enum Command: Sendable {
-        case answer(Exchange, Response)
+        case reply(ReceivedRequest, Response)
         case close
         case stop
     }
 
-    typealias Script = @Sendable (Exchange) -> Reaction
+    typealias Script = @Sendable (ReceivedRequest) -> Reaction
 
     let id: NodeID
     let name: String
     let address: Address
     let hellos = Journal<HandshakeHello>()
-    let requests = Journal<Exchange>()
+    let requests = Journal<ReceivedRequest>()
     let ownerFrames = Journal<OwnerFrame>()
-    /// The number of questions in each frame that may carry many.
+    /// The number of items in each batch frame received.
     let batches = Journal<Int>()
     let missed = Journal<MissedWriteMessage>()
     let closed = Journal<UInt64>()
     let stopped = Journal<Void>()
     private let lock = Lock()
     private var script: Script = { _ in .hold }
-    private var ownerScript: OwnerScript = { _ in .silence }
-    private var greeting = Greeting.welcome()
-    /// How far its wall clock is ahead of this machine's; nil for a node that tells no time.
-    private var offset: Duration?
+    private var ownerScript: OwnerScript = { _ in .noReply }
+    private var greeting = HandshakeBehaviour.welcome()
+    /// The lead of the node's wall clock over this machine's; nil if the node sends no timestamps.
+    private var clockOffset: Duration?
     private let wakeup: Wakeup
     private let commands: Mailbox<Command>
 
-    // The thread's own.
+    // Confined to the node's thread.
     private let cluster: String
     private let clusterID: NodeID
     private var listener: Listener?
@@ -92,8 +92,8 @@ final class FakeNode: @unchecked Sendable {
 
     private static let hostsUsed = Atomic(0)
 
-    /// A loopback address that no other test has. The system hands the port of a stopped node to
-    /// the next listener, and on a shared address clients would then reach another test's node.
+    /// Returns a loopback address that no other test uses. The system reuses a stopped node's port,
+    /// so on a shared address a client could reach another test's node.
     static func unusedHost() -> String {
         let number = hostsUsed.add(1, ordering: .relaxed).newValue
         return "127.77.\(number / 250).\(1 + number % 250)"
@@ -126,18 +126,18 @@ final class FakeNode: @unchecked Sendable {
         lock.withLock { ownerScript = script }
     }
 
-    func setClock(ahead offset: Duration) { lock.withLock { self.offset = offset } }
+    func setClock(ahead clockOffset: Duration) { lock.withLock { self.clockOffset = clockOffset } }
 
-    func onHello(_ greeting: Greeting) { lock.withLock { self.greeting = greeting } }
+    func onHello(_ greeting: HandshakeBehaviour) { lock.withLock { self.greeting = greeting } }
 
-    func answer(_ exchange: Exchange, _ response: Response) {
-        _ = commands.post(.answer(exchange, response))
+    func reply(_ exchange: ReceivedRequest, _ response: Response) {
+        _ = commands.post(.reply(exchange, response))
     }
 
-    /// Closes every connection; new ones are welcome.
+    /// Closes every open connection and keeps accepting new ones.
     func closeConnections() { _ = commands.post(.close) }
 
-    /// Closes everything and ends the thread.
+    /// Closes the listener and all connections and ends the thread.
     func stop() { _ = commands.post(.stop) }
 
     private func run() {
@@ -145,7 +145,7 @@ final class FakeNode: @unchecked Sendable {
             guard let count = try? poller.wait(timeout: nil) else { return }
             for index in 0..<count {
                 switch poller[index].token {
-                case 0: takeCommands()
+                case 0: handleCommands()
                 case 1: accept()
                 case let token: receive(token)
                 }
@@ -153,13 +153,13 @@ final class FakeNode: @unchecked Sendable {
         }
     }
 
-    private func takeCommands() {
+    private func handleCommands() {
         wakeup.clear()
         var batch: [Command] = []
         commands.drain(into: &batch)
         for command in batch {
             switch command {
-            case .answer(let exchange, let response): send(response, to: exchange)
+            case .reply(let exchange, let response): send(response, to: exchange)
             case .close: for token in connections.keys { close(token) }
             case .stop:
                 for token in connections.keys { close(token) }
@@ -197,34 +197,34 @@ final class FakeNode: @unchecked Sendable {
             let bytes = UnsafeRawBufferPointer(connection.input.readable)
             guard case .frame(let header, let body, let length) = FrameDecoder().decode(bytes)
             else { return }
-            take(header, body, connection, token)
+            handle(header, body, connection, token)
             connection.input.consume(length)
         }
     }
 
-    private func take(
+    private func handle(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, _ connection: Connection,
         _ token: UInt64
     ) {
         if header.kind == FrameKind.hello.rawValue, let hello = try? HandshakeHello(decoding: body)
         {
             hellos.add(hello)
-            return greet(connection)
+            return replyToHello(connection)
         }
         if FrameKind(rawValue: header.kind) == .missedWrite {
             return MissedWriteMessage(decoding: body).map(missed.add) ?? close(token)
         }
-        if let frame = ownerFrame(header, body, token) { return take(frame, connection) }
+        if let frame = ownerFrame(header, body, token) { return handle(frame, connection) }
         if [.writeBatch, .versionBatch, .readBatch].contains(FrameKind(rawValue: header.kind)) {
-            return take(batch: body, header, connection, token)
+            return handle(batch: body, header, connection, token)
         }
         guard let request = try? Request(decoding: body) else { return close(token) }
-        let exchange = Exchange(connection: token, header: header, request: request)
+        let exchange = ReceivedRequest(connection: token, header: header, request: request)
         let script = lock.withLock { self.script }
-        // Whoever has the answer finds the request recorded.
+        // Record the request first, so that a test that has the reply can see it.
         requests.add(exchange)
         switch script(exchange) {
-        case .answer(let response): send(response, to: exchange)
+        case .reply(let response): send(response, to: exchange)
         case .hold: break
         case .close: close(token)
         case .raw(let bytes): send(raw: bytes, on: connection)
@@ -248,7 +248,7 @@ final class FakeNode: @unchecked Sendable {
         }
     }
 
-    private func take(
+    private func handle(
         batch body: UnsafeRawBufferPointer, _ header: FrameHeader, _ connection: Connection,
         _ token: UInt64
     ) {
@@ -266,13 +266,13 @@ final class FakeNode: @unchecked Sendable {
         for (id, body) in items where connections[token] === connection {
             var header = header
             header.requestID = id
-            take(
+            handle(
                 OwnerFrame(connection: token, header: header, body: body), connection,
                 isBatched: true)
         }
     }
 
-    private func take(_ frame: OwnerFrame, _ connection: Connection, isBatched: Bool = false) {
+    private func handle(_ frame: OwnerFrame, _ connection: Connection, isBatched: Bool = false) {
         let script = lock.withLock { ownerScript }
         let id = frame.header.requestID
         ownerFrames.add(frame)
@@ -294,12 +294,12 @@ final class FakeNode: @unchecked Sendable {
             send(.readReply, id, ReadReplyMessage(answer).encoded(), on: connection, epoch: epoch)
         case .write(let reply, let epoch):
             send(.writeReply, id, WriteReplyMessage(reply).encoded(), on: connection, epoch: epoch)
-        case .silence: break
+        case .noReply: break
         case .close: close(frame.connection)
         }
     }
 
-    private func greet(_ connection: Connection) {
+    private func replyToHello(_ connection: Connection) {
         switch lock.withLock({ greeting }) {
         case .welcome(let version, let keepsAllInMemory):
             var welcome = HandshakeWelcome(
@@ -308,14 +308,14 @@ final class FakeNode: @unchecked Sendable {
                 epoch: 0)
             welcome.keepsAllInMemory = keepsAllInMemory
             send(.welcome, 0, welcome.encoded(), on: connection)
-        case .refuse(let failure):
+        case .reject(let failure):
             send(.rejected, 0, HandshakeRejection(failure).encoded(), on: connection)
         case .raw(let bytes): send(raw: bytes, on: connection)
-        case .silence: break
+        case .noReply: break
         }
     }
 
-    private func send(_ response: Response, to exchange: Exchange) {
+    private func send(_ response: Response, to exchange: ReceivedRequest) {
         guard let connection = connections[exchange.connection] else { return }
         send(.response, exchange.header.requestID, response.encoded(), on: connection)
     }
@@ -324,13 +324,13 @@ final class FakeNode: @unchecked Sendable {
         _ kind: FrameKind, _ id: UInt64, _ body: [UInt8], on connection: Connection,
         epoch: UInt64 = 0
     ) {
-        let time = lock.withLock { offset }.map { HybridClock(SystemClock.wall() + $0) }
+        let time = lock.withLock { clockOffset }.map { HybridClock(SystemClock.wall() + $0) }
         let header = FrameHeader(
             kind: kind.rawValue, requestID: id, epoch: epoch, clock: time?.rawValue ?? 0)
         send(raw: FrameEncoder.encode(header, body: body), on: connection)
     }
 
-    /// Loopback takes what these tests send at once.
+    /// Sends `bytes` and spins until they are flushed; test payloads fit the loopback buffer.
     private func send(raw bytes: [UInt8], on connection: Connection) {
         connection.output.append(bytes)
         while case .wouldBlock = connection.flush() {}

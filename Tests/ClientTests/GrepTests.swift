@@ -4,7 +4,8 @@ import Testing
 
 @Suite("Grep", .timeLimit(.minutes(1)))
 struct GrepTests {
-    /// Batches of two hits, numbered from 0, the last with a summary.
+    /// Returns batch `number` (from 0) of `count`. Each batch has two hits; the last also has a
+    /// summary.
     private static func batch(_ number: Int, of count: Int) -> GrepBatch {
         let hits = [2 * number, 2 * number + 1].map {
             DocumentHit(key: Key("doc-\($0)"), version: FakeCluster.version, matchingLines: $0)
@@ -16,19 +17,19 @@ struct GrepTests {
 
     /// Serves one stream of `count` batches.
     private static func serve(_ cluster: FakeCluster, _ count: Int) {
-        let asked = Journal<Int>()
+        let received = Journal<Int>()
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
             case .grep, .grepNext:
-                asked.add(0)
-                return .answer(.hits(batch(asked.all.count - 1, of: count)))
-            default: return .answer(.members([]))
+                received.add(0)
+                return .reply(.hits(batch(received.all.count - 1, of: count)))
+            default: return .reply(.members([]))
             }
         }
     }
 
-    @Test("hits come in order, and the summary last", arguments: [1, 2, 5])
-    func wholeStream(_ batches: Int) async throws {
+    @Test("hits arrive in order, followed by the summary", arguments: [1, 2, 5])
+    func completeStream(_ batches: Int) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, batches)
@@ -52,7 +53,7 @@ struct GrepTests {
         #expect(requests.count == batches)
     }
 
-    @Test("a page goes on behind the cursor of the one before")
+    @Test("a grep for the next page sends the previous page's cursor")
     func cursor() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -65,13 +66,13 @@ struct GrepTests {
         #expect(cluster.nodes[0].dataRequests.first == .grep(query))
     }
 
-    @Test("through a session it names what that has seen, hits included, when the loop begins (G4)")
+    @Test("a session's grep sends the versions seen before iteration starts, hits included (G4)")
     func session() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.nodes[0].onRequest { exchange in
-            if case .grep = exchange.request { return .answer(.hits(Self.batch(0, of: 1))) }
-            return .answer(.members([]))
+            if case .grep = exchange.request { return .reply(.hits(Self.batch(0, of: 1))) }
+            return .reply(.members([]))
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let session = client.session(maxKeys: 2)
@@ -87,8 +88,8 @@ struct GrepTests {
         #expect(queries.map(\.atLeast) == [[], seen])
     }
 
-    @Test("that names too much, or a key that cannot be, is refused before anything is sent (G4)")
-    func tooMuchSeen() async throws {
+    @Test("a grep with too many or invalid atLeast keys is rejected before it is sent (G4)")
+    func invalidAtLeast() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
@@ -106,7 +107,7 @@ struct GrepTests {
         #expect(cluster.nodes[0].dataRequests.isEmpty)
     }
 
-    @Test("one batch is fetched ahead of the loop, and no more")
+    @Test("the client prefetches exactly one batch")
     func backPressure() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -115,8 +116,8 @@ struct GrepTests {
             var events = client.grep(GrepQuery("x")).makeAsyncIterator()
             for batch in 0..<3 {
                 for _ in 0..<2 { _ = try await events.next() }
-                // The first of a batch asks for the next one; a call after it on the same
-                // connection proves that nothing else was asked for.
+                // Consuming a batch's first hit requests the next batch. A later call on the same
+                // connection proves that nothing else was requested.
                 await cluster.nodes[0].data(batch + 2)
                 _ = try await client.members()
                 let greps = cluster.nodes[0].dataRequests.filter { $0 != .members }
@@ -136,11 +137,11 @@ struct GrepTests {
                 $0.contains { $0.request == .grepCancel(stream: 5) }
             }
         }
-        // The query, one batch ahead at most, and the end.
+        // The query, at most one prefetch, and the cancellation.
         #expect(cluster.nodes[0].requests.all.count <= 3)
     }
 
-    @Test("cancelling the task ends the loop, and a first batch that comes late is cancelled")
+    @Test("cancelling the task ends the loop and cancels a stream whose first batch is late")
     func cancelledBeforeFirstBatch() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -149,22 +150,22 @@ struct GrepTests {
             let loop = Task {
                 await thrown { for try await _ in client.grep(GrepQuery("x")) {} }
             }
-            let asked = await cluster.nodes[0].data(1)
+            let received = await cluster.nodes[0].data(1)
             loop.cancel()
             let failure = await loop.value
             #expect(failure?.code == .cancelled)
-            cluster.nodes[0].answer(asked[0], .hits(Self.batch(0, of: 3)))
+            cluster.nodes[0].reply(received[0], .hits(Self.batch(0, of: 3)))
             let requests = await cluster.nodes[0].data(2)
             #expect(requests.last?.request == .grepCancel(stream: 5))
         }
     }
 
-    @Test("a connection lost in the middle fails the loop after the hits that came")
+    @Test("a lost connection fails the loop after the hits already received")
     func lostConnection() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.nodes[0].onRequest { exchange in
-            if case .grep = exchange.request { return .answer(.hits(Self.batch(0, of: 3))) }
+            if case .grep = exchange.request { return .reply(.hits(Self.batch(0, of: 3))) }
             return .close
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
@@ -179,19 +180,19 @@ struct GrepTests {
         }
     }
 
-    @Test("a bad pattern fails the loop with the node's own words")
+    @Test("an invalid pattern fails the loop with the node's error message")
     func badPattern() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let told = Failure(.badPattern, "a ( has no )")
-        cluster.nodes[0].onRequest { _ in .answer(.failure(told)) }
+        let nodeFailure = Failure(.badPattern, "a ( has no )")
+        cluster.nodes[0].onRequest { _ in .reply(.failure(nodeFailure)) }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             var events = client.grep(GrepQuery("(")).makeAsyncIterator()
             do throws(Failure) {
                 _ = try await events.next()
-                Issue.record("the failure got lost")
+                Issue.record("expected a failure")
             } catch {
-                #expect(error == told)
+                #expect(error == nodeFailure)
             }
             let after = try await events.next()
             #expect(after == nil)

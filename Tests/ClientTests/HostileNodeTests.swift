@@ -2,14 +2,14 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Nodes that cannot be trusted", .timeLimit(.minutes(1)))
+@Suite("Misbehaving nodes", .timeLimit(.minutes(1)))
 struct HostileNodeTests {
-    @Test("a refusal as wrong cluster arrives with both names")
-    func refused() async throws {
+    @Test("a node's wrong-cluster rejection names both clusters")
+    func rejectedByNode() async throws {
         let node = try FakeNode(1)
         defer { node.stop() }
         node.onHello(
-            .refuse(
+            .reject(
                 HandshakeRejection.wrongCluster(
                     ours: "red", oursID: nil, theirs: "blue", theirsID: nil
                 )
@@ -26,8 +26,8 @@ struct HostileNodeTests {
         #expect(node.hellos.all.map(\.cluster) == ["blue"])
     }
 
-    @Test("the client itself refuses a node of another cluster, with both names")
-    func refuses() async throws {
+    @Test("the client rejects a node of another cluster and names both clusters")
+    func rejectedByClient() async throws {
         let node = try FakeNode(1, cluster: "red")
         defer { node.stop() }
         let configuration = ClientConfiguration(seeds: [node.address], cluster: "blue")
@@ -40,15 +40,15 @@ struct HostileNodeTests {
         #expect(node.requests.all.isEmpty)
     }
 
-    @Test("one seed of a wrong cluster does not keep the client from the right one")
+    @Test("a seed from the wrong cluster does not stop the client from using the other seeds")
     func mixedSeeds() async throws {
-        let stranger = try FakeNode(9, cluster: "red")
+        let foreignNode = try FakeNode(9, cluster: "red")
         let cluster = try FakeCluster(1)
         defer {
-            stranger.stop()
+            foreignNode.stop()
             cluster.stop()
         }
-        let seeds = [stranger.address, cluster.seeds[0]]
+        let seeds = [foreignNode.address, cluster.seeds[0]]
         try await withClient(ClientConfiguration(seeds: seeds, cluster: "vines")) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")
@@ -75,7 +75,7 @@ struct HostileNodeTests {
         ),
     ]
 
-    @Test("garbage instead of a welcome is a clear failure", arguments: garbage.indices)
+    @Test("garbage instead of a welcome fails with a descriptive error", arguments: garbage.indices)
     func garbageGreeting(_ index: Int) async throws {
         let (word, bytes) = Self.garbage[index]
         let node = try FakeNode(1)
@@ -97,7 +97,7 @@ struct HostileNodeTests {
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest {
             $0.isTopology
-                ? .answer(.topology(topology)) : .raw([UInt8](repeating: 0xee, count: 100))
+                ? .reply(.topology(topology)) : .raw([UInt8](repeating: 0xee, count: 100))
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
@@ -108,7 +108,7 @@ struct HostileNodeTests {
         await cluster.nodes[0].closed.count(1)
     }
 
-    @Test("a node that never greets is given up after the connect timeout")
+    @Test("the client skips a seed whose handshake exceeds the connect timeout")
     func silentGreeting() async throws {
         let mute = try FakeNode(9)
         let cluster = try FakeCluster(1)
@@ -116,7 +116,7 @@ struct HostileNodeTests {
             mute.stop()
             cluster.stop()
         }
-        mute.onHello(.silence)
+        mute.onHello(.noReply)
         var configuration = ClientConfiguration(seeds: [mute.address, cluster.seeds[0]])
         configuration.connectTimeout = .seconds(1)
         try await withClient(configuration) { client in
@@ -125,8 +125,8 @@ struct HostileNodeTests {
         }
     }
 
-    @Test("when nobody can be reached, the failure names everybody and why")
-    func nobody() async throws {
+    @Test("if no seed is reachable, the failure lists every seed and the reason")
+    func allSeedsUnreachable() async throws {
         let seeds = [FakeCluster.deadAddress(), FakeCluster.deadAddress()]
         try await withClient(ClientConfiguration(seeds: seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
@@ -138,15 +138,15 @@ struct HostileNodeTests {
     }
 
     @Test(
-        "a node that boasts of an epoch which it does not have is asked a bounded number of times")
-    func boaster() async throws {
+        "retries are bounded when a node reports an epoch that it cannot serve")
+    func falseEpoch() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
-            case .topology: .answer(.topology(topology))
-            default: .answer(.failure(Failure(.notOwner, "not me", epoch: .max)))
+            case .topology: .reply(.topology(topology))
+            default: .reply(.failure(Failure(.notOwner, "not me", epoch: .max)))
             }
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in

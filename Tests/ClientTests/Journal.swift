@@ -1,9 +1,9 @@
 import GrepvineTransport
 
-/// What happened, in order, and tasks that wait for it. Tests wait for the thing itself; the
-/// suite's time limit is the deadline.
+/// A thread-safe event list on which tests can await a condition instead of sleeping. The suite's
+/// time limit is the deadline.
 final class Journal<Entry: Sendable>: @unchecked Sendable {
-    // Sendable: both arrays are touched under the lock only.
+    // Sendable: both arrays are guarded by `lock`.
     private struct Waiter {
         var isMet: @Sendable ([Entry]) -> Bool
         var continuation: CheckedContinuation<[Entry], Never>
@@ -18,35 +18,35 @@ final class Journal<Entry: Sendable>: @unchecked Sendable {
     func add(_ entry: Entry) {
         lock.lock()
         entries.append(entry)
-        let known = entries
-        let met = waiters.filter { $0.isMet(known) }
-        waiters.removeAll { $0.isMet(known) }
+        let snapshot = entries
+        let met = waiters.filter { $0.isMet(snapshot) }
+        waiters.removeAll { $0.isMet(snapshot) }
         lock.unlock()
-        for waiter in met { waiter.continuation.resume(returning: known) }
+        for waiter in met { waiter.continuation.resume(returning: snapshot) }
     }
 
-    /// Everything so far, as soon as that satisfies `isMet` or a waiting task is cancelled.
+    /// Returns all entries once they satisfy `isMet` or any waiting task is cancelled.
     @discardableResult
     func first(_ isMet: @escaping @Sendable ([Entry]) -> Bool) async -> [Entry] {
         await withTaskCancellationHandler {
             await wait(until: isMet)
         } onCancel: {
-            let (all, known) = lock.withLock {
+            let (all, snapshot) = lock.withLock {
                 defer { waiters = [] }
                 return (waiters, entries)
             }
-            for waiter in all { waiter.continuation.resume(returning: known) }
+            for waiter in all { waiter.continuation.resume(returning: snapshot) }
         }
     }
 
     private func wait(until isMet: @escaping @Sendable ([Entry]) -> Bool) async -> [Entry] {
         await withCheckedContinuation { continuation in
             lock.lock()
-            let known = entries
-            let isThere = isMet(known) || Task.isCancelled
-            if !isThere { waiters.append(Waiter(isMet: isMet, continuation: continuation)) }
+            let snapshot = entries
+            let isDone = isMet(snapshot) || Task.isCancelled
+            if !isDone { waiters.append(Waiter(isMet: isMet, continuation: continuation)) }
             lock.unlock()
-            if isThere { continuation.resume(returning: known) }
+            if isDone { continuation.resume(returning: snapshot) }
         }
     }
 

@@ -4,14 +4,14 @@ import Testing
 
 @testable import GrepvineServer
 
-/// Three real nodes in this process, on ports that the system chose.
+/// Tests client-side coordination against three real in-process nodes on ephemeral ports.
 @Suite("Fan-out to real nodes", .timeLimit(.minutes(2)))
 struct OwnerClusterTests {
     private final class Cluster {
         private(set) var servers: [Server] = []
         private var loops: [WorkerThread?] = []
 
-        init(longestValue: Int) throws {
+        init(maxValueSize: Int) throws {
             for number in 1...3 {
                 var configuration = ServerConfiguration()
                 configuration.listenHost = FakeNode.unusedHost()
@@ -21,9 +21,9 @@ struct OwnerClusterTests {
                 configuration.node.name = "n\(number)"
                 configuration.node.cluster = "fan-out"
                 configuration.node.expectedNodes = 3
-                // The first waits for the others, at an address where nobody is.
+                // The first node gets an unreachable seed, so it waits for the others to join.
                 configuration.node.seeds = [servers.first?.address ?? FakeCluster.deadAddress()]
-                configuration.node.limits.maxValueSize = longestValue
+                configuration.node.limits.maxValueSize = maxValueSize
                 configuration.node.use(gossipPreset: "local")
                 let log = LogWriter(node: "n\(number)", minimum: .error)
                 servers.append(try Server(configuration, log: log))
@@ -31,7 +31,7 @@ struct OwnerClusterTests {
             loops = servers.map { $0.start() }
         }
 
-        /// Returns when the node is gone.
+        /// Stops a node and waits for its thread to exit.
         func stop(_ index: Int) {
             servers[index].stop()
             loops[index]?.join()
@@ -39,11 +39,11 @@ struct OwnerClusterTests {
         }
     }
 
-    /// Runs `body` with a client that is connected to all three.
+    /// Runs `body` with a client that is connected to all three nodes.
     private func withCluster(
-        longestValue: Int = 1000, _ body: (Client, Cluster) async throws -> Void
+        maxValueSize: Int = 1000, _ body: (Client, Cluster) async throws -> Void
     ) async throws {
-        let cluster = try Cluster(longestValue: longestValue)
+        let cluster = try Cluster(maxValueSize: maxValueSize)
         defer { for index in 0..<3 { cluster.stop(index) } }
         var configuration = ClientConfiguration(seeds: cluster.servers.map(\.address))
         configuration.ownerTimeout = .seconds(2)
@@ -56,7 +56,7 @@ struct OwnerClusterTests {
         }
     }
 
-    @Test("what one client wrote at QUORUM or ALL, it and others read")
+    @Test("a write at QUORUM or ALL is visible to the writer and to other clients")
     func roundTrip() async throws {
         try await withCluster { client, cluster in
             var origins: Set<UInt64> = []
@@ -70,7 +70,7 @@ struct OwnerClusterTests {
                 last = receipt.version
                 origins.insert(receipt.version.origin)
             }
-            // One stamp for keys of every owner: no node coordinated.
+            // All versions have the same origin, so the client coordinated every write.
             #expect(origins.count == 1)
             let other = ClientConfiguration(proxy: cluster.servers[2].address)
             try await withClient(other) { proxied in
@@ -81,7 +81,8 @@ struct OwnerClusterTests {
                     #expect(mine?.text == "value \(number)")
                     #expect(mine == theirs)
                 }
-                // A node stamps above what a client stamped, and the other way round.
+                // Versions assigned by a node and by the client each supersede the other's earlier
+                // ones.
                 let above = try await proxied.set("key-1", "again", consistency: .quorum)
                 #expect(above.version > last)
                 let once = try await client.set("key-1", "and again", consistency: .quorum)
@@ -94,9 +95,9 @@ struct OwnerClusterTests {
         }
     }
 
-    @Test("short, long, deleted, expired and absent keys in the same frames get their own answers")
+    @Test("batched reads of small, large, deleted, expired and absent keys are each correct")
     func mixed() async throws {
-        try await withCluster(longestValue: 1 << 20) { client, _ in
+        try await withCluster(maxValueSize: 1 << 20) { client, _ in
             let keys = (0..<150).map { Key("key-\($0)") }
             var expected: [Key: [UInt8]] = [:]
             for (number, key) in keys.enumerated() where number % 6 != 5 {
@@ -115,7 +116,7 @@ struct OwnerClusterTests {
         }
     }
 
-    @Test("a value over the limit is refused with the limit, and nothing was written")
+    @Test("an oversized value is rejected with the limit, and nothing is written")
     func tooLarge() async throws {
         try await withCluster { client, _ in
             let value = [UInt8](repeating: 1, count: 1001)
@@ -130,7 +131,7 @@ struct OwnerClusterTests {
         }
     }
 
-    @Test("with one node stopped QUORUM goes on: old values are there, new ones are taken")
+    @Test("QUORUM reads and writes continue with one node stopped")
     func oneStopped() async throws {
         try await withCluster { client, cluster in
             for number in 0..<30 {

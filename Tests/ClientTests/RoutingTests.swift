@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Routing", .timeLimit(.minutes(1)))
 struct RoutingTests {
-    @Test("the second seed answers for the first, which is dead")
+    @Test("the client uses the second seed when the first is down")
     func secondSeed() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -15,7 +15,7 @@ struct RoutingTests {
         }
     }
 
-    @Test("a seed may be a name")
+    @Test("a seed may be a host name")
     func namedSeed() async throws {
         let cluster = try FakeCluster(1, host: "127.0.0.1")
         defer { cluster.stop() }
@@ -24,11 +24,11 @@ struct RoutingTests {
             let text = try await client.get("k")?.text
             #expect(text == "n1")
         }
-        // The seed turned out to be the member: no second connection.
+        // The seed resolved to the member's address, so its connection is reused.
         #expect(cluster.nodes[0].hellos.all.count == 1)
     }
 
-    @Test("each key goes to its owner, by its slot")
+    @Test("each key is routed to the owner of its slot")
     func owners() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
@@ -44,7 +44,7 @@ struct RoutingTests {
         #expect(cluster.nodes.map { $0.dataRequests.count } == [20, 20, 20])
     }
 
-    @Test("calls that come before the topology cost one question for it")
+    @Test("calls that wait for the topology share one topology request")
     func singleFlight() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -59,7 +59,7 @@ struct RoutingTests {
         #expect(cluster.nodes[0].requests.all.filter(\.isTopology).count == 1)
     }
 
-    @Test("a proxy gets everything, and nobody asks it for a topology")
+    @Test("in proxy mode all requests go to the proxy and no topology is fetched")
     func proxy() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
@@ -72,7 +72,7 @@ struct RoutingTests {
         #expect(cluster.nodes.map { $0.requests.all.count } == [0, 3, 0])
     }
 
-    @Test("a node that is no owner any more sends the client for the new topology")
+    @Test("a not-owner reply makes the client refresh the topology")
     func notOwner() async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
@@ -80,8 +80,8 @@ struct RoutingTests {
         let key = cluster.key(ownedBy: 0)
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
-            case .topology: .answer(.topology(exchange.header.epoch < 1 ? old : new))
-            default: .answer(.failure(Failure(.notOwner, "moved", epoch: 2)))
+            case .topology: .reply(.topology(exchange.header.epoch < 1 ? old : new))
+            default: .reply(.failure(Failure(.notOwner, "moved", epoch: 2)))
             }
         }
         try await withClient(ClientConfiguration(seeds: [cluster.seeds[0]])) { client in
@@ -93,35 +93,35 @@ struct RoutingTests {
         #expect(cluster.nodes[1].data.map(\.header.epoch) == [2, 2])
     }
 
-    @Test("a read goes on to the next owner when the first cannot be reached")
+    @Test("a read fails over to the next owner when the first is unreachable")
     func nextOwnerRead() async throws {
         let cluster = try FakeCluster(3, replicas: 2)
         defer { cluster.stop() }
         cluster.nodes[0].stop()
-        await cluster.nodes[0].isGone()
+        await cluster.nodes[0].waitUntilStopped()
         try await withClient(ClientConfiguration(seeds: [cluster.seeds[2]])) { client in
             let text = try await client.get(cluster.key(ownedBy: 0))?.text
             #expect(text == "n2")
         }
     }
 
-    @Test("a write that was never sent goes on to the next owner")
+    @Test("a write that was never sent fails over to the next owner")
     func nextOwnerWrite() async throws {
         let cluster = try FakeCluster(3, replicas: 2)
         defer { cluster.stop() }
         cluster.nodes[0].stop()
-        await cluster.nodes[0].isGone()
+        await cluster.nodes[0].waitUntilStopped()
         try await withClient(ClientConfiguration(seeds: [cluster.seeds[2]])) { client in
             try await client.set(cluster.key(ownedBy: 0), "v")
         }
         #expect(cluster.nodes[1].dataRequests.count == 1)
     }
 
-    @Test("a node that is not ready sends its calls to the next")
+    @Test("calls fail over to the next owner when a node is not ready")
     func notReady() async throws {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
-        cluster.nodes[0].onRequest { _ in .answer(.failure(Failure(.notReady, "starting"))) }
+        cluster.nodes[0].onRequest { _ in .reply(.failure(Failure(.notReady, "starting"))) }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let key = cluster.key(ownedBy: 0)
             let text = try await client.get(key)?.text
@@ -130,7 +130,7 @@ struct RoutingTests {
         }
     }
 
-    @Test("the settings come from the node that was asked")
+    @Test("settings(of:) returns the settings of the given node")
     func settings() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }

@@ -1,11 +1,11 @@
 import Foundation
 import Testing
 
-/// What programs see of the package. The compiler is asked as they ask it: from outside, where only
-/// what is public exists.
-@Suite("The public surface", .timeLimit(.minutes(5)))
+/// Tests the API that applications see, by compiling code outside the package, where only public
+/// declarations are visible.
+@Suite("Public API", .timeLimit(.minutes(5)))
 struct SurfaceTests {
-    /// Of Vapor, Hummingbird and what they bring along, and a few that are anybody's.
+    /// Type names from Vapor, Hummingbird and their dependencies, plus a few common ones.
     private static let names = """
         Abort Application ApplicationConfiguration Authenticator BindAddress Body Cache \
         Channel Client ClientRequest ClientResponse Command Configuration Console Content \
@@ -27,15 +27,15 @@ struct SurfaceTests {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
     }
 
-    /// Where the build put its modules.
+    /// The build products directory.
     private static let products = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         .deletingLastPathComponent()
 
     private static let root = URL(fileURLWithPath: #filePath)
         .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
-    /// The maps of the C modules that ours are made of.
-    private static var maps: [String] {
+    /// Compiler flags for the headers and module maps of the package's C modules.
+    private static var moduleMapFlags: [String] {
         let sources = ["CZlib", "COpenSSL", "CMsgpackNew", "CMsgpackOld", "CLuaLibrary"].map {
             root.appendingPathComponent("Sources/\($0)")
         }
@@ -51,8 +51,9 @@ struct SurfaceTests {
             }
     }
 
-    /// What the compiler says against `file`; empty when it takes it.
-    private func objections(to file: URL, _ options: [String] = ["-typecheck"]) throws -> String {
+    /// Compiles `file` and returns the diagnostics, or an empty string on success.
+    private func compilerErrors(to file: URL, _ options: [String] = ["-typecheck"]) throws -> String
+    {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         process.arguments =
@@ -61,14 +62,14 @@ struct SurfaceTests {
                 "-enable-upcoming-feature", "MemberImportVisibility",
                 "-module-cache-path", folder.appendingPathComponent("cache").path,
                 "-I", Self.products.appendingPathComponent("Modules").path, "-I", folder.path,
-            ] + Self.maps + options + [file.path]
+            ] + Self.moduleMapFlags + options + [file.path]
         let pipe = Pipe()
         process.standardError = pipe
         process.standardOutput = pipe
         try process.run()
-        let said = pipe.fileHandleForReading.readDataToEndOfFile()
+        let output = pipe.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()
-        let text = String(decoding: said, as: UTF8.self)
+        let text = String(decoding: output, as: UTF8.self)
         return process.terminationStatus == 0 ? "" : "exit \(process.terminationStatus): \(text)"
     }
 
@@ -78,30 +79,30 @@ struct SurfaceTests {
         return file
     }
 
-    @Test("the names of web frameworks stay theirs in a file that imports both")
+    @Test("public names do not collide with those of web frameworks")
     func names() throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let types = Self.names.map { "public struct \($0) { public init() {} }" }
         let web = try write(types.joined(separator: "\n"), "Web.swift")
         let module = folder.appendingPathComponent("Web.swiftmodule").path
-        let made = try objections(
+        let made = try compilerErrors(
             to: web, ["-parse-as-library", "-module-name", "Web", "-emit-module", "-o", module])
         #expect(made == "")
         let uses = Self.names.map { "func use(_ value: \($0)) {}" }
         let imports = "import GrepvineClient\nimport GrepvineServer\nimport Web\n"
         let application = try write(imports + uses.joined(separator: "\n"), "Application.swift")
-        #expect(try objections(to: application, ["-typecheck", "-parse-as-library"]) == "")
+        #expect(try compilerErrors(to: application, ["-typecheck", "-parse-as-library"]) == "")
     }
 
-    @Test("each snippet compiles in a program that is no part of this package")
+    @Test("each snippet compiles outside this package")
     func snippets() throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let snippets = try FileManager.default.contentsOfDirectory(
             at: Self.root.appendingPathComponent("Snippets"), includingPropertiesForKeys: nil)
         #expect(snippets.count >= 7)
         for snippet in snippets {
-            #expect(try objections(to: snippet) == "")
-            // A node listens on 7946 unless it is told otherwise.
+            #expect(try compilerErrors(to: snippet) == "")
+            // Snippets should use the default port, 7946.
             let text = try String(contentsOf: snippet, encoding: .utf8)
             #expect(!text.contains("port: 70"), "\(snippet.lastPathComponent)")
         }

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Keys and values", .timeLimit(.minutes(1)))
 struct ValueTests {
-    /// What one call sends to its node.
+    /// Returns the first data request that `call` sends to the node.
     private func sent(
         read: Consistency? = nil, write: Consistency? = nil,
         by call: (Client) async throws -> Void
@@ -18,7 +18,7 @@ struct ValueTests {
         return cluster.nodes[0].dataRequests.first
     }
 
-    @Test("a call's own consistency comes before the configuration's, that before the node's")
+    @Test("a call's consistency level overrides the client's, which overrides the node's")
     func consistency() async throws {
         let own = try await sent(read: .all) {
             _ = try await $0.get("k", consistency: .one)
@@ -43,7 +43,7 @@ struct ValueTests {
         #expect(expire == .expire("k", .at(time), .all))
     }
 
-    @Test("a duration travels as one, for the cluster to count it")
+    @Test("a relative expiration is sent as a duration for the cluster to resolve")
     func after() async throws {
         let expire = try await sent { try await $0.expire("k", after: .seconds(60)) }
         #expect(expire == .expire("k", .after(.seconds(60)), nil))
@@ -53,22 +53,22 @@ struct ValueTests {
         #expect(set == .set("k", value: [1], .bytes, .after(.milliseconds(5)), nil))
     }
 
-    @Test("a time to live is absent, unlimited or what remains")
+    @Test("ttl returns absent, unlimited or the remaining time")
     func ttl() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest { exchange in
             switch exchange.request {
-            case .get("none", _, _): .answer(.entry(nil))
-            case .get("stays", _, _): .answer(.entry(FakeCluster.entry("v")))
+            case .get("none", _, _): .reply(.entry(nil))
+            case .get("stays", _, _): .reply(.entry(FakeCluster.entry("v")))
             case .get:
                 {
                     var entry = FakeCluster.entry("v")
                     entry.expiry = SystemClock.wall() + .seconds(100)
-                    return .answer(.entry(entry))
+                    return .reply(.entry(entry))
                 }()
-            default: .answer(.topology(topology))
+            default: .reply(.topology(topology))
             }
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
@@ -89,7 +89,7 @@ struct ValueTests {
         var height: Int
     }
 
-    @Test("a Codable value goes in as JSON with sorted keys and comes out equal")
+    @Test("a Codable value is stored as JSON with sorted keys and round-trips")
     func json() async throws {
         let plant = Plant(name: "hop", height: 7)
         let request = try await sent { try await $0.set("k", json: plant) }
@@ -101,10 +101,10 @@ struct ValueTests {
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest {
             switch $0.request {
-            case .get("bad", _, _): .answer(.entry(FakeCluster.entry("{")))
-            case .get("none", _, _): .answer(.entry(nil))
-            case .get: .answer(.entry(FakeCluster.entry(String(decoding: bytes, as: UTF8.self))))
-            default: .answer(.topology(topology))
+            case .get("bad", _, _): .reply(.entry(FakeCluster.entry("{")))
+            case .get("none", _, _): .reply(.entry(nil))
+            case .get: .reply(.entry(FakeCluster.entry(String(decoding: bytes, as: UTF8.self))))
+            default: .reply(.topology(topology))
             }
         }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in

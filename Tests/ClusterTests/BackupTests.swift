@@ -6,99 +6,99 @@ extension ClusterTests {
     @Suite("Backup and restore")
     struct Backup {
         private static func tool(
-            _ cluster: ProcessCluster, _ words: String...
+            _ cluster: ProcessCluster, _ arguments: String...
         ) async throws -> (code: Int32, output: String) {
             try await ServerProcess.run(
                 ServerProcess.binary,
-                words
-                    + (words[1] == "create" || words[0] == "restore"
+                arguments
+                    + (arguments[1] == "create" || arguments[0] == "restore"
                         ? ["--server", "127.0.0.1:\(cluster.plans[0].port)"] : []))
         }
 
-        /// Some of everything.
-        private static func fill(_ face: RedisTestClient) throws {
+        /// Writes keys of several types, with and without expiry.
+        private static func fill(_ redis: RedisTestClient) throws {
             for number in 0..<500 {
-                try #require(try face.call("SET", "key:\(number)", "value \(number)") == .ok)
+                try #require(try redis.call("SET", "key:\(number)", "value \(number)") == .ok)
             }
-            _ = try face.call("SET", "lasting", "an hour", "EX", "3600")
-            _ = try face.call("SET", "short", "gone soon", "PX", "1")
-            _ = try face.call("SET", "empty", "")
-            _ = try face.call("HSET", "hash", "field", "a", "other", "b")
-            _ = try face.call("RPUSH", "list", "1", "2", "3")
-            _ = try face.call("ZADD", "sorted", "1.5", "one")
-            _ = try face.call("SET", "large", String(repeating: "x", count: 3_000_000))
-            // Longer than any value: it lies in pieces.
+            _ = try redis.call("SET", "lasting", "an hour", "EX", "3600")
+            _ = try redis.call("SET", "short", "gone soon", "PX", "1")
+            _ = try redis.call("SET", "empty", "")
+            _ = try redis.call("HSET", "hash", "field", "a", "other", "b")
+            _ = try redis.call("RPUSH", "list", "1", "2", "3")
+            _ = try redis.call("ZADD", "sorted", "1.5", "one")
+            _ = try redis.call("SET", "large", String(repeating: "x", count: 3_000_000))
+            // This list exceeds the maximum value size, so it is stored in chunks.
             let job = String(repeating: "j", count: 5_000)
             for _ in 0..<20 {
                 let jobs = Array(repeating: job, count: 100)
-                try #require(try face.call(["RPUSH", "queue"] + jobs).integer != nil)
+                try #require(try redis.call(["RPUSH", "queue"] + jobs).integer != nil)
             }
-            _ = try face.call("RPUSH", "queue", "last")
+            _ = try redis.call("RPUSH", "queue", "last")
         }
 
-        private static func check(_ face: RedisTestClient) throws {
+        private static func check(_ redis: RedisTestClient) throws {
             for number in 0..<500 {
-                try #require(try face.call("GET", "key:\(number)").text == "value \(number)")
+                try #require(try redis.call("GET", "key:\(number)").text == "value \(number)")
             }
-            let life = try face.call("TTL", "lasting").integer ?? 0
-            #expect(life > 3000 && life <= 3600)
-            #expect(try face.call("GET", "short") == .null)
-            #expect(try face.call("GET", "empty").text == "")
-            #expect(try face.call("HGET", "hash", "other").text == "b")
-            #expect(try face.call("LINDEX", "list", "-1").text == "3")
-            #expect(try face.call("ZSCORE", "sorted", "one").text == "1.5")
-            #expect(try face.call("STRLEN", "large").integer == 3_000_000)
-            #expect(try face.call("DBSIZE").integer == 507)
-            #expect(try face.call("LLEN", "queue").integer == 2001)
-            #expect(try face.call("LINDEX", "queue", "1000").text?.count == 5_000)
-            #expect(try face.call("RPOP", "queue").text == "last")
+            let ttl = try redis.call("TTL", "lasting").integer ?? 0
+            #expect(ttl > 3000 && ttl <= 3600)
+            #expect(try redis.call("GET", "short") == .null)
+            #expect(try redis.call("GET", "empty").text == "")
+            #expect(try redis.call("HGET", "hash", "other").text == "b")
+            #expect(try redis.call("LINDEX", "list", "-1").text == "3")
+            #expect(try redis.call("ZSCORE", "sorted", "one").text == "1.5")
+            #expect(try redis.call("STRLEN", "large").integer == 3_000_000)
+            #expect(try redis.call("DBSIZE").integer == 507)
+            #expect(try redis.call("LLEN", "queue").integer == 2001)
+            #expect(try redis.call("LINDEX", "queue", "1000").text?.count == 5_000)
+            #expect(try redis.call("RPOP", "queue").text == "last")
         }
 
-        @Test("a cluster is as it was, with every type and expiry")
+        @Test("restoring a backup brings back every key with its type and expiry")
         func roundTrip() async throws {
             try await ProcessCluster.run { cluster in
-                let face = try cluster.redis(0)
-                try Self.fill(face)
+                let redis = try cluster.redis(0)
+                try Self.fill(redis)
                 let directory = cluster.directory.path + "/backups/monday"
                 try FileManager.default.createDirectory(
                     atPath: cluster.directory.path + "/backups", withIntermediateDirectories: true)
-                let made = try await Self.tool(cluster, "backup", "create", directory)
-                try #require(made.code == 0, "\(made.output)")
+                let created = try await Self.tool(cluster, "backup", "create", directory)
+                try #require(created.code == 0, "\(created.output)")
                 let again = try await Self.tool(cluster, "backup", "create", directory)
                 #expect(again.code == 2 && again.output.contains("is not empty"))
-                let sound = try await Self.tool(cluster, "backup", "verify", directory)
-                #expect(sound.code == 0 && sound.output.contains("507 keys are valid"))
+                let verified = try await Self.tool(cluster, "backup", "verify", directory)
+                #expect(verified.code == 0 && verified.output.contains("507 keys are valid"))
                 let list = try await Self.tool(
                     cluster, "backup", "list", cluster.directory.path + "/backups")
                 #expect(list.output.contains("monday") && list.output.contains("complete"))
 
                 let refused = try await Self.tool(cluster, "restore", directory)
                 #expect(refused.code == 2 && refused.output.contains("the cluster is not empty"))
-                try #require(try face.call("FLUSHALL") == .ok)
+                try #require(try redis.call("FLUSHALL") == .ok)
                 let restored = try await Self.tool(cluster, "restore", directory)
                 try #require(restored.code == 0, "\(restored.output)")
-                try Self.check(face)
+                try Self.check(redis)
             }
         }
 
-        @Test("damage is named, and what is sound is restored all the same")
-        func damage() async throws {
+        @Test("verify reports a corrupt record, and restore still loads the valid ones")
+        func corruption() async throws {
             try await ProcessCluster.run { cluster in
-                let face = try cluster.redis(0)
-                try Self.fill(face)
+                let redis = try cluster.redis(0)
+                try Self.fill(redis)
                 let directory = cluster.directory.path + "/backup"
-                let made = try await Self.tool(cluster, "backup", "create", directory)
-                try #require(made.code == 0, "\(made.output)")
+                let created = try await Self.tool(cluster, "backup", "create", directory)
+                try #require(created.code == 0, "\(created.output)")
                 let file = URL(fileURLWithPath: directory + "/records/0000000001.records")
                 var bytes = try Data(contentsOf: file)
                 bytes[16384 + 20] ^= 1
                 try bytes.write(to: file)
                 let found = try await Self.tool(cluster, "backup", "verify", directory)
                 #expect(found.code == 1 && found.output.contains("is corrupt at offset 16384"))
-                _ = try face.call("FLUSHALL")
+                _ = try redis.call("FLUSHALL")
                 let restored = try await Self.tool(cluster, "restore", directory)
                 #expect(restored.code == 3 && restored.output.contains(", 1 missing"))
-                #expect(try face.call("DBSIZE").integer == 506)
+                #expect(try redis.call("DBSIZE").integer == 506)
             }
         }
     }

@@ -4,24 +4,24 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    @Suite("Faults on purpose")
+    @Suite("Fault injection")
     struct Chaos {
-        private static let words = ["--enable-chaos"]
+        private static let arguments = ["--enable-chaos"]
 
-        /// The tool, as people use it.
+        /// Runs `grepvine chaos` against one node.
         private static func chaos(
-            _ cluster: ProcessCluster, _ index: Int, _ words: [String]
+            _ cluster: ProcessCluster, _ index: Int, _ arguments: [String]
         ) async throws -> (code: Int32, output: String) {
             let server = ["--server", "\(cluster.plans[index].address)"]
             return try await ServerProcess.run(
-                ServerProcess.binary, ["chaos"] + words + server)
+                ServerProcess.binary, ["chaos"] + arguments + server)
         }
 
         private static func apply(
-            _ cluster: ProcessCluster, _ indices: [Int], _ words: [String]
+            _ cluster: ProcessCluster, _ indices: [Int], _ arguments: [String]
         ) async throws {
             for index in indices {
-                let tool = try await chaos(cluster, index, words)
+                let tool = try await chaos(cluster, index, arguments)
                 try #require(tool.code == 0, "\(tool.output)")
             }
         }
@@ -34,7 +34,7 @@ extension ClusterTests {
             return try #require(line.split(separator: " ").last.flatMap { Int($0) })
         }
 
-        /// What one node believes, by name.
+        /// Returns the liveness of each member, by name, as one node sees it.
         private static func states(
             _ cluster: ProcessCluster, _ index: Int
         ) async throws -> [String: MemberStatus.Liveness] {
@@ -42,28 +42,28 @@ extension ClusterTests {
             return Dictionary(uniqueKeysWithValues: members.map { ($0.name, $0.liveness) })
         }
 
-        /// Writes all at once, and gives how many failed.
+        /// Writes the keys in one pipeline and returns the number of failed writes.
         private static func write(_ cluster: ProcessCluster, _ keys: Range<Int>) throws -> Int {
-            let face = try cluster.redis(0)
-            try face.socket.write(
+            let redis = try cluster.redis(0)
+            try redis.socket.write(
                 keys.flatMap { RedisTestClient.command(["SET", "k:\($0)", "v\($0)"]) })
-            return try keys.count { _ in try face.reply() != .ok }
+            return try keys.count { _ in try redis.reply() != .ok }
         }
 
-        /// Reads all at once, through another node.
+        /// Reads the keys in one pipeline through the given node and checks their values.
         private static func read(
             _ cluster: ProcessCluster, _ index: Int, _ keys: Range<Int>, level: String = "QUORUM"
         ) throws {
-            let face = try cluster.redis(index)
-            try #require(try face.call("CONSISTENCY", level) == .ok)
-            try face.socket.write(keys.flatMap { RedisTestClient.command(["GET", "k:\($0)"]) })
+            let redis = try cluster.redis(index)
+            try #require(try redis.call("CONSISTENCY", level) == .ok)
+            try redis.socket.write(keys.flatMap { RedisTestClient.command(["GET", "k:\($0)"]) })
             for key in keys {
-                let found = try face.reply()
+                let found = try redis.reply()
                 try #require(found.text == "v\(key)", "\(key): \(found)")
             }
         }
 
-        @Test("a node that was not started for it refuses, and has no metrics of it")
+        @Test("without --enable-chaos a node rejects chaos commands and has no chaos metrics")
         func off() async throws {
             try await ProcessCluster.run(1) { cluster in
                 let tool = try await Self.chaos(cluster, 0, ["show"])
@@ -76,21 +76,21 @@ extension ClusterTests {
         }
 
         @Test(
-            "a node that nobody hears is given up, writes go on, and it comes back by itself"
+            "a node whose packets are dropped is declared dead, then rejoins; writes continue"
         )
         func oneWay() async throws {
-            try await ProcessCluster.run(words: Self.words) { cluster in
+            try await ProcessCluster.run(arguments: Self.arguments) { cluster in
                 #expect(cluster.log(0).contains("chaos-enabled"))
-                // One lost way: the other node asks on behalf of the first.
+                // With one link down, the remaining node probes n3 on behalf of n1.
                 try await Self.apply(cluster, [0], ["partition", "--peer", "n3"])
                 #expect(try Self.write(cluster, 0..<200) == 0)
                 #expect(try await Self.states(cluster, 1)["n3"] == .alive)
-                try await eventually("status says who does not reach whom", within: .seconds(20)) {
+                try await eventually("status reports the broken link", within: .seconds(20)) {
                     let status = try await ServerProcess.run(
                         ServerProcess.binary, ["status", "--server", "\(cluster.plans[1].address)"])
                     return status.code == 1 && status.output.contains("n1: does not reach n3")
                 }
-                // Nobody hears the third node, which hears everybody and is not told.
+                // Both peers drop what n3 sends. n3 still receives their packets and sees no error.
                 try await Self.apply(
                     cluster, [0, 1], ["partition", "--peer", "n3", "--direction", "in"])
                 for index in 0..<2 {
@@ -116,10 +116,10 @@ extension ClusterTests {
             }
         }
 
-        @Test("who was cut off is compared with as soon as it is heard again (A1)")
-        func returning() async throws {
-            let words = ["--hints-memory", "0", "--repair-interval", "10m"]
-            try await ProcessCluster.run(words: Self.words + words) { cluster in
+        @Test("anti-entropy runs as soon as a partitioned node is reachable again (A1)")
+        func antiEntropyAfterHeal() async throws {
+            let arguments = ["--hints-memory", "0", "--repair-interval", "10m"]
+            try await ProcessCluster.run(arguments: Self.arguments + arguments) { cluster in
                 try await Self.apply(cluster, [2], ["partition"])
                 for index in 0..<2 {
                     try await eventually("n\(index + 1) gives n3 up") {
@@ -127,9 +127,9 @@ extension ClusterTests {
                     }
                 }
                 #expect(try Self.write(cluster, 0..<500) == 0)
-                // Its connections stand, so nothing but gossip tells that it is back.
+                // The connections of n3 stayed open, so only gossip shows that it is back.
                 try await Self.apply(cluster, [2], ["heal"])
-                try await eventually("n3 holds what it missed", within: .seconds(15)) {
+                try await eventually("n3 has the writes it missed", within: .seconds(15)) {
                     let keys = try cluster.http(2, "/metrics").body.split(separator: "\n")
                     return keys.contains("grepvine_keys 500")
                 }
@@ -137,12 +137,12 @@ extension ClusterTests {
             }
         }
 
-        @Test("with a tenth of all packets lost, and some twice, every QUORUM write succeeds")
+        @Test("every QUORUM write succeeds with 10% packet loss and 5% duplication")
         func losses() async throws {
-            try await ProcessCluster.run(words: Self.words) { cluster in
+            try await ProcessCluster.run(arguments: Self.arguments) { cluster in
                 try await Self.apply(
                     cluster, [0, 1, 2], ["set", "--drop", "10%", "--duplicate", "5%"])
-                // What is written at once shares its packets.
+                // Pipelined writes share packets, so small batches are needed to send many.
                 for start in stride(from: 0, to: 500, by: 5) {
                     #expect(try Self.write(cluster, start..<start + 5) == 0)
                 }
@@ -153,9 +153,9 @@ extension ClusterTests {
             }
         }
 
-        @Test("a delay holds frames back for its time, ends by itself, and nothing is left held")
+        @Test("an injected delay holds frames back, expires on time and leaves none buffered")
         func delay() async throws {
-            try await ProcessCluster.run(words: Self.words) { cluster in
+            try await ProcessCluster.run(arguments: Self.arguments) { cluster in
                 try await Self.apply(
                     cluster, [0],
                     ["set", "--direction", "out", "--delay", "50ms", "--for", "4s"])
@@ -169,7 +169,7 @@ extension ClusterTests {
                     try await Self.chaos(cluster, 0, ["show"]).output.hasPrefix("no faults\n")
                 }
                 #expect(cluster.log(0).contains("chaos-ended"))
-                try await eventually("nothing is held") {
+                try await eventually("no delayed frames remain") {
                     try Self.metric(cluster, 0, "held_bytes") == 0
                 }
                 #expect(try Self.metric(cluster, 0, "delayed_total") >= 20)
@@ -178,9 +178,9 @@ extension ClusterTests {
             }
         }
 
-        @Test("whom the node does not know it cannot disturb")
+        @Test("a fault for an unknown peer is rejected")
         func unknownPeer() async throws {
-            try await ProcessCluster.run(2, words: Self.words) { cluster in
+            try await ProcessCluster.run(2, arguments: Self.arguments) { cluster in
                 let tool = try await Self.chaos(cluster, 0, ["partition", "--peer", "n9"])
                 #expect(tool.code == 2)
                 #expect(

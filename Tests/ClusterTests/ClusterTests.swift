@@ -1,6 +1,6 @@
 import Testing
 
-/// Real processes on loopback. One test at a time: each one starts a cluster of its own, and what
-/// it claims about time would say little if others took the processor.
+/// Tests that run real server processes on loopback. They are serialised because each starts its
+/// own cluster, and timing assertions are unreliable when tests compete for the CPU.
 @Suite("Clusters of real processes", .serialized)
 struct ClusterTests {}

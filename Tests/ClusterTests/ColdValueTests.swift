@@ -13,11 +13,11 @@ extension ClusterTests {
             "number \(number) " + String(repeating: "of many lines\n", count: 100)
         }
 
-        /// Three nodes with memory for a third of what they are given.
+        /// Runs `body` on three nodes loaded with more data than fits in their memory.
         private static func run(_ body: (ProcessCluster) async throws -> Void) async throws {
             try await ProcessCluster.run(starting: false) { cluster in
                 for index in 0..<3 {
-                    cluster.plans[index].words += [
+                    cluster.plans[index].arguments += [
                         "--data", cluster.directory.path + "/data\(index)", "--max-memory", "16m",
                     ]
                     try cluster.start(index)
@@ -37,19 +37,19 @@ extension ClusterTests {
 
         private static func readAll(_ cluster: ProcessCluster) throws {
             for index in 0..<3 {
-                let face = try cluster.redis(index)
+                let redis = try cluster.redis(index)
                 for number in stride(from: index, to: count, by: 7) {
-                    try #require(try face.call("GET", key(number)).text == value(number))
+                    try #require(try redis.call("GET", key(number)).text == value(number))
                 }
             }
         }
 
-        @Test("every value is read and found, also after all nodes were killed")
-        func larger() async throws {
+        @Test("GET and GREP find cold values, and GET still does after all nodes are killed")
+        func largerThanMemory() async throws {
             try await Self.run { cluster in
                 try Self.readAll(cluster)
-                let face = try cluster.redis(1)
-                let found = try face.call("GREP", "number 4711 ", "FILES")
+                let redis = try cluster.redis(1)
+                let found = try redis.call("GREP", "number 4711 ", "FILES")
                 let wanted = RESPValue.bulk(Array(Self.key(4711).utf8))
                 #expect("\(found)".contains("\(wanted)"), "\(found)")
                 for index in 0..<3 { cluster.kill9(index) }
@@ -59,8 +59,8 @@ extension ClusterTests {
             }
         }
 
-        @Test("a value that the disk damages while the node runs is never answered")
-        func damage() async throws {
+        @Test("a value corrupted on disk while the node runs is never returned")
+        func corruption() async throws {
             try await Self.run { cluster in
                 let records = cluster.directory.path + "/data1/records"
                 for name in try FileManager.default.contentsOfDirectory(atPath: records) {
@@ -68,10 +68,10 @@ extension ClusterTests {
                     let url = URL(fileURLWithPath: records + "/" + name)
                     let file = try FileHandle(forUpdating: url)
                     let size = try file.seekToEnd()
-                    for place in stride(from: UInt64(17_000), to: size, by: 10_000) {
-                        try file.seek(toOffset: place)
+                    for offset in stride(from: UInt64(17_000), to: size, by: 10_000) {
+                        try file.seek(toOffset: offset)
                         let byte = try file.read(upToCount: 1)?.first ?? 0
-                        try file.seek(toOffset: place)
+                        try file.seek(toOffset: offset)
                         try file.write(contentsOf: Data([byte ^ 4]))
                     }
                     try file.close()

@@ -5,7 +5,7 @@ import Testing
 extension ClusterTests {
     @Suite("A process with several nodes")
     struct Cores {
-        private func words(_ ports: [UInt16], _ cores: Int, _ data: String) -> [String] {
+        private func arguments(_ ports: [UInt16], _ cores: Int, _ data: String) -> [String] {
             [
                 "serve", "--cores", "\(cores)", "--name", "a", "--port", "\(ports[0])",
                 "--resp-port", "\(ports[2])", "--http-port", "\(ports[4])", "--data", data,
@@ -13,13 +13,13 @@ extension ClusterTests {
             ]
         }
 
-        @Test("each answers for its keys and names the core of others; data and number stay")
+        @Test("each core serves its own keys and redirects others; data and core count persist")
         func twoCores() async throws {
-            let ports = try LoopbackPort.row(of: 6)
+            let ports = try LoopbackPort.consecutive(of: 6)
             let directory = try TemporaryDirectory()
             let (data, log) = (directory.path + "/data", directory.path + "/log")
             func whileRunning(_ body: () throws -> Void) async throws {
-                let process = try ServerProcess(words(ports, 2, data), log: log)
+                let process = try ServerProcess(arguments(ports, 2, data), log: log)
                 defer { process.kill9() }
                 for port in ports[4...] {
                     try await eventually("port \(port) is ready: \(process.logText)") {
@@ -31,14 +31,14 @@ extension ClusterTests {
                 let code = try await eventually("it ends") { process.exitCode }
                 #expect(code == 0)
             }
-            /// Asks the first core, and the other one when that is told.
-            func call(_ words: String...) throws -> (RESPValue, hasMoved: Bool) {
-                let reply = try RedisTestClient(port: ports[2]).call(words)
+            /// Sends a command to the first core and follows a MOVED redirection to the second.
+            func call(_ arguments: String...) throws -> (RESPValue, hasMoved: Bool) {
+                let reply = try RedisTestClient(port: ports[2]).call(arguments)
                 guard case .error(let text) = reply, text.hasPrefix("MOVED ") else {
                     return (reply, false)
                 }
                 try #require(text.hasSuffix("127.0.0.1:\(ports[3])"))
-                return (try RedisTestClient(port: ports[3]).call(words), true)
+                return (try RedisTestClient(port: ports[3]).call(arguments), true)
             }
             try await whileRunning {
                 var moved = 0
@@ -49,7 +49,7 @@ extension ClusterTests {
                 }
                 #expect((5...35).contains(moved), "each core has its share of the keys")
             }
-            let other = try await ServerProcess.run(ServerProcess.binary, words(ports, 1, data))
+            let other = try await ServerProcess.run(ServerProcess.binary, arguments(ports, 1, data))
             #expect(other.code == 2)
             #expect(other.output.contains("was created with --cores 2"))
             try await whileRunning {

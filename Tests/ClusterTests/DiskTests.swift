@@ -5,17 +5,17 @@ import Testing
 extension ClusterTests {
     @Suite("Nodes with a data directory (D1, D2)")
     struct Disk {
-        /// Three nodes, each with a directory of its own.
+        /// Runs `body` on three nodes, each with its own data directory.
         private static func run(
-            _ policy: String, words: [String] = [],
+            _ policy: String, arguments: [String] = [],
             _ body: (ProcessCluster) async throws -> Void
         ) async throws {
             try await ProcessCluster.run(starting: false) { cluster in
                 for index in 0..<3 {
-                    cluster.plans[index].words +=
+                    cluster.plans[index].arguments +=
                         [
                             "--data", directory(cluster, index), "--fsync", policy,
-                        ] + words
+                        ] + arguments
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
@@ -27,8 +27,8 @@ extension ClusterTests {
             cluster.directory.path + "/data\(index)"
         }
 
-        /// Ends all nodes at the same moment, and starts them again.
-        private static func blackOut(
+        /// Kills all nodes at once, runs `between`, and restarts them.
+        private static func crashAndRestartAll(
             _ cluster: ProcessCluster, between: () async throws -> Void = {}
         ) async throws {
             for index in 0..<3 { cluster.kill9(index) }
@@ -37,7 +37,7 @@ extension ClusterTests {
             try await cluster.waitReady()
         }
 
-        /// What `grepvine inspect` says of a node's directory.
+        /// Runs `grepvine inspect` on a node's data directory.
         private static func inspect(
             _ cluster: ProcessCluster, _ index: Int
         ) async throws -> (code: Int32, output: String) {
@@ -46,11 +46,11 @@ extension ClusterTests {
         }
 
         @Test(
-            "all killed at once under load come back with everything that was acknowledged",
+            "acknowledged writes survive when all nodes are killed at once under load",
             arguments: ["always", "batch"])
         func blackout(policy: String) async throws {
             try await Self.run(policy) { cluster in
-                // What each key had when it was written last, and nil once it was deleted.
+                // The last acknowledged value of each key; nil after a delete.
                 var acknowledged: [String: Int?] = [:]
                 for round in 0..<3 {
                     let client = try cluster.redis(round)
@@ -66,30 +66,31 @@ extension ClusterTests {
                         }
                         _ = try client.call("INCR", "counter")
                     }
-                    // Written, but nobody waits for the answers.
+                    // These writes are still in flight when the nodes are killed.
                     for number in 0..<50 {
                         try client.socket.write(
                             RedisTestClient.command(["SET", "late:\(number)", "x"]))
                     }
-                    try await Self.blackOut(cluster)
+                    try await Self.crashAndRestartAll(cluster)
                     for index in 0..<3 {
-                        let face = try cluster.redis(index)
+                        let redis = try cluster.redis(index)
                         for (key, value) in acknowledged {
-                            let found = try face.call("GET", key).text
+                            let found = try redis.call("GET", key).text
                             try #require(found == value.map { "\($0)" }, "\(key) in round \(round)")
                         }
-                        try #require(try face.call("GET", "counter").text == "\((round + 1) * 400)")
+                        try #require(
+                            try redis.call("GET", "counter").text == "\((round + 1) * 400)")
                     }
                 }
             }
         }
 
-        @Test("a node that was away with its data hides nothing from greps and DBSIZE (G2)")
-        func away() async throws {
-            try await Self.run("batch", words: ["--hints-memory", "0"]) { cluster in
+        @Test("a node that rejoins with stale data hides no keys from grep or DBSIZE (G2)")
+        func rejoinWithStaleData() async throws {
+            try await Self.run("batch", arguments: ["--hints-memory", "0"]) { cluster in
                 let first = try cluster.redis(0)
                 for number in 0..<500 { _ = try first.call("SET", "early:\(number)", "needle") }
-                // A node that has just begun has not noted yet that it has everything.
+                // A node that has just started has not yet recorded that it is in sync.
                 try await Task.sleep(for: .seconds(3))
                 try cluster.process(1).signal(SIGTERM)
                 _ = try await eventually("it ends") { try cluster.process(1).exitCode }
@@ -100,10 +101,12 @@ extension ClusterTests {
                 try await cluster.waitReady([1])
                 for _ in 0..<5 {
                     for index in [1, 0, 2] {
-                        let face = try cluster.redis(index)
-                        #expect(try face.call("DBSIZE") == .integer(3500))
-                        let words = ["-l", "needle", "--server", "\(cluster.plans[index].address)"]
-                        let found = try await Grep.tool(["grep"] + words)
+                        let redis = try cluster.redis(index)
+                        #expect(try redis.call("DBSIZE") == .integer(3500))
+                        let arguments = [
+                            "-l", "needle", "--server", "\(cluster.plans[index].address)",
+                        ]
+                        let found = try await Grep.tool(["grep"] + arguments)
                         let lines = found.output.split(separator: "\n").count
                         #expect(lines == 3500 || found.code == 3, "\(lines) documents")
                     }
@@ -111,8 +114,8 @@ extension ClusterTests {
             }
         }
 
-        @Test("a restarted owner knows at once which versions it has never held (W2)")
-        func restartBesideWaiting() async throws {
+        @Test("a restarted owner knows immediately which versions it never stored (W2)")
+        func restartWithBlockedClient() async throws {
             try await Self.run("batch") { cluster in
                 for _ in 0..<3 {
                     try cluster.process(0).signal(SIGTERM)
@@ -134,31 +137,31 @@ extension ClusterTests {
             }
         }
 
-        @Test("what FLUSHALL has deleted stays deleted, also when all are killed right after it")
+        @Test("keys deleted by FLUSHALL stay deleted when all nodes are killed right after it")
         func flush() async throws {
             try await Self.run("batch") { cluster in
                 let client = try cluster.redis(0)
                 for number in 0..<300 { _ = try client.call("SET", "key:\(number)", "value") }
                 try #require(try client.call("FLUSHALL") == .ok)
                 try #require(try client.call("SET", "after", "value") == .ok)
-                try await Self.blackOut(cluster)
-                let face = try cluster.redis(1)
+                try await Self.crashAndRestartAll(cluster)
+                let redis = try cluster.redis(1)
                 for number in 0..<300 {
-                    try #require(try face.call("GET", "key:\(number)") == .null)
+                    try #require(try redis.call("GET", "key:\(number)") == .null)
                 }
-                #expect(try face.call("GET", "after").text == "value")
-                #expect(try face.call("DBSIZE").integer == 1)
+                #expect(try redis.call("GET", "after").text == "value")
+                #expect(try redis.call("DBSIZE").integer == 1)
             }
         }
 
-        @Test("a node whose file was cut short says so, and is filled before it votes")
-        func cutShort() async throws {
+        @Test("a node logs a truncated WAL and recovers before it counts towards a quorum")
+        func truncatedLog() async throws {
             try await Self.run("batch") { cluster in
                 let client = try cluster.redis(0)
                 for number in 0..<1_000 {
                     try #require(try client.call("SET", "key:\(number)", "value \(number)") == .ok)
                 }
-                try await Self.blackOut(cluster) {
+                try await Self.crashAndRestartAll(cluster) {
                     let records = Self.directory(cluster, 1) + "/records"
                     for name in try FileManager.default.contentsOfDirectory(atPath: records) {
                         guard name.hasSuffix(".records") else { continue }
@@ -169,31 +172,32 @@ extension ClusterTests {
                 }
                 #expect(cluster.log(1).contains("\"event\":\"records-missing\""))
                 #expect(cluster.log(1).contains("\"intact\":\"no\""))
-                let face = try cluster.redis(1)
-                _ = try face.call("CONSISTENCY", "ONE")
+                let redis = try cluster.redis(1)
+                _ = try redis.call("CONSISTENCY", "ONE")
                 for number in 0..<1_000 {
-                    let found = try face.call("GET", "key:\(number)").text
+                    let found = try redis.call("GET", "key:\(number)").text
                     try #require(found == "value \(number)")
                 }
             }
         }
 
-        @Test("damage is named with file and offset, and the others give back what it cost")
-        func damage() async throws {
+        @Test("corruption is logged with file and offset, and peers restore the lost records")
+        func corruption() async throws {
             try await Self.run("batch") { cluster in
                 let client = try cluster.redis(0)
                 for number in 0..<2_000 {
                     try #require(try client.call("SET", "key:\(number)", "value \(number)") == .ok)
                 }
-                try await Self.blackOut(cluster) {
-                    // One bit in a hundred places of one node's files.
+                try await Self.crashAndRestartAll(cluster) {
+                    // Flip one bit at each of up to a hundred offsets in one node's WAL files.
                     let records = Self.directory(cluster, 1) + "/records"
                     let names = try FileManager.default.contentsOfDirectory(atPath: records)
                     for name in names where name.hasSuffix(".records") {
                         let url = URL(fileURLWithPath: records + "/" + name)
                         var bytes = try Data(contentsOf: url)
-                        for place in stride(from: 1_000, to: min(bytes.count, 150_000), by: 1_500) {
-                            bytes[place] ^= 4
+                        for offset in stride(from: 1_000, to: min(bytes.count, 150_000), by: 1_500)
+                        {
+                            bytes[offset] ^= 4
                         }
                         try bytes.write(to: url)
                     }
@@ -205,10 +209,10 @@ extension ClusterTests {
                 #expect(log.contains("\"event\":\"records-corrupt\""))
                 #expect(log.contains(".records\",\"offset\":"))
                 for index in 0..<3 {
-                    let face = try cluster.redis(index)
-                    _ = try face.call("CONSISTENCY", "ALL")
+                    let redis = try cluster.redis(index)
+                    _ = try redis.call("CONSISTENCY", "ALL")
                     for number in 0..<2_000 {
-                        let found = try face.call("GET", "key:\(number)").text
+                        let found = try redis.call("GET", "key:\(number)").text
                         try #require(found == "value \(number)")
                     }
                 }

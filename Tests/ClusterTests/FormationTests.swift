@@ -4,10 +4,10 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    @Suite("How clusters begin")
+    @Suite("Cluster formation")
     struct Formation {
         @Test(
-            "started at the same moment with different seed orders, all agree on one cluster (P5)")
+            "nodes started together with different seed orders form one cluster (P5)")
         func together() async throws {
             for count in [3, 5] {
                 try await ProcessCluster.run(count, starting: false) { cluster in
@@ -26,7 +26,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("the last of the expected nodes may come late, and nothing is served before (P5)")
+        @Test("no request is served until the last expected node has started (P5)")
         func late() async throws {
             try await ProcessCluster.run(starting: false) { cluster in
                 try cluster.start(0)
@@ -46,38 +46,38 @@ extension ClusterTests {
             }
         }
 
-        @Test("clients that write the same keys right after the beginning are all answered (W2)")
+        @Test("concurrent writes to the same keys succeed right after formation (W2)")
         func contention() async throws {
             try await ProcessCluster.run { cluster in
-                let faces = try (0..<3).map { try cluster.redis($0) }
+                let clients = try (0..<3).map { try cluster.redis($0) }
                 let writes = (0..<3000).flatMap {
                     RedisTestClient.command(["SET", "key:\($0 % 1000)", "value"])
                 }
-                for face in faces { try face.socket.write(writes) }
-                for face in faces {
-                    for _ in 0..<3000 { try #require(try face.reply() == .ok) }
+                for redis in clients { try redis.socket.write(writes) }
+                for redis in clients {
+                    for _ in 0..<3000 { try #require(try redis.reply() == .ok) }
                 }
             }
         }
 
-        @Test("without seeds a node is a cluster of one at once (P5)")
+        @Test("a node without seeds forms a single-node cluster immediately (P5)")
         func alone() async throws {
             try await ProcessCluster.run(1) { cluster in
-                let face = try cluster.redis(0)
-                try #require(try face.call("CONSISTENCY", "ALL") == .ok)
-                try #require(try face.call("SET", "k", "v") == .ok)
-                try #require(try face.call("GET", "k").text == "v")
-                let text = try face.call("CLUSTER", "INFO").text ?? ""
+                let redis = try cluster.redis(0)
+                try #require(try redis.call("CONSISTENCY", "ALL") == .ok)
+                try #require(try redis.call("SET", "k", "v") == .ok)
+                try #require(try redis.call("GET", "k").text == "v")
+                let text = try redis.call("CLUSTER", "INFO").text ?? ""
                 try #require(text.contains("cluster_size:1\r\n"))
             }
         }
 
-        @Test("a member that starts again under its name is itself, with a higher boot epoch (S1)")
-        func comesBackAsItself() async throws {
+        @Test("a member restarted under its name keeps its id and gets a higher boot epoch (S1)")
+        func restartKeepsIdentity() async throws {
             try await ProcessCluster.run { cluster in
                 let before = try await Self.member(cluster, "n2", seenBy: 0)
                 try await cluster.restart(1)
-                try await eventually("n1 sees the new start of n2") {
+                try await eventually("n1 sees the new boot epoch of n2") {
                     let after = try await Self.member(cluster, "n2", seenBy: 0)
                     return after.id == before.id && after.bootEpoch > before.bootEpoch
                         && after.liveness == .alive
@@ -87,20 +87,23 @@ extension ClusterTests {
             }
         }
 
-        @Test("with a data directory id and topology outlive the process, even alone (P5)")
-        func remembers() async throws {
+        @Test("a data directory preserves the node id and topology, even without peers (P5)")
+        func persistsIdentity() async throws {
             try await ProcessCluster.run(starting: false) { cluster in
                 for index in 0..<3 {
-                    cluster.plans[index].words += ["--data", cluster.directory.path + "/d\(index)"]
+                    cluster.plans[index].arguments += [
+                        "--data", cluster.directory.path + "/d\(index)",
+                    ]
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
                 let before = try await withClient(cluster.proxy(0)) { try await $0.topology() }
                 let id = try cluster.redis(0).call("CLUSTER", "MYID").text
                 for index in 0..<3 { cluster.kill9(index) }
-                // Under another name and without seeds: the directory alone says who it is.
+                // Restart under another name and without seeds, so only the directory identifies
+                // the node.
                 cluster.plans[0].name = "renamed"
-                cluster.plans[0].words = ["--data", cluster.directory.path + "/d0"]
+                cluster.plans[0].arguments = ["--data", cluster.directory.path + "/d0"]
                 try cluster.start(0)
                 try await eventually("the node is up") {
                     try cluster.http(0, "/livez").status == 200
@@ -111,11 +114,11 @@ extension ClusterTests {
             }
         }
 
-        @Test("a data directory belongs to one process")
+        @Test("a second process cannot use a locked data directory")
         func lockedDirectory() async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
                 let data = cluster.directory.path + "/data"
-                cluster.plans[0].words += ["--data", data]
+                cluster.plans[0].arguments += ["--data", data]
                 try cluster.start(0)
                 try await cluster.waitReady()
                 let ports = try LoopbackPort.free(3)
@@ -131,11 +134,11 @@ extension ClusterTests {
             }
         }
 
-        @Test("a data directory is not taken to another cluster by mistake")
+        @Test("a node rejects a data directory that belongs to another cluster")
         func otherCluster() async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
                 let data = cluster.directory.path + "/data"
-                cluster.plans[0].words += ["--data", data, "--cluster", "apples"]
+                cluster.plans[0].arguments += ["--data", data, "--cluster", "apples"]
                 try cluster.start(0)
                 try await cluster.waitReady()
                 _ = try cluster.redis(0).call("SET", "k", "v")
@@ -158,9 +161,9 @@ extension ClusterTests {
             }
         }
 
-        @Test("another cluster's node is refused on both sides, and both say both names (P5)")
+        @Test("nodes of different clusters reject each other and log both cluster names (P5)")
         func foreign() async throws {
-            try await ProcessCluster.run(1, words: ["--cluster", "apples"]) { cluster in
+            try await ProcessCluster.run(1, arguments: ["--cluster", "apples"]) { cluster in
                 let ports = try LoopbackPort.free(3)
                 let log = cluster.directory.path + "/foreign.log"
                 let foreign = try ServerProcess(
@@ -182,7 +185,7 @@ extension ClusterTests {
                     Self.warnings(log).contains { $0.contains("apples") && $0.contains("pears") }
                 }
                 try #require(both, "\(foreign.logText)")
-                // And over RPC, where a client says which cluster it wants.
+                // An RPC client that names the wrong cluster is rejected too.
                 var wrong = cluster.proxy(0)
                 wrong.cluster = "pears"
                 try await withClient(wrong) { client in

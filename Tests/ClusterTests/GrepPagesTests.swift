@@ -3,9 +3,9 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    @Suite("Pages of a grep")
+    @Suite("Grep pagination")
     struct GrepPages {
-        private static func plant(_ cluster: ProcessCluster) throws {
+        private static func populate(_ cluster: ProcessCluster) throws {
             for key in 0..<50 {
                 let lines = (0..<(key % 9)).map { "needle \(key) \($0)\nhay\n" }.joined()
                 try #require(
@@ -13,12 +13,12 @@ extension ClusterTests {
             }
         }
 
-        @Test("through another node each, while one is killed and comes back (G1, G2)")
+        @Test("pages from different nodes join up while a node is killed and restarted (G1, G2)")
         func whileNodesFail() async throws {
             try await ProcessCluster.run { cluster in
-                try Self.plant(cluster)
-                let whole = try Self.page(cluster, 0, limit: 1000)
-                try #require(whole.cursor == nil && whole.lines.count > 150)
+                try Self.populate(cluster)
+                let unpaged = try Self.page(cluster, 0, limit: 1000)
+                try #require(unpaged.cursor == nil && unpaged.lines.count > 150)
                 var lines: [String] = []
                 var cursor: String?
                 var pages = 0
@@ -33,7 +33,7 @@ extension ClusterTests {
                     cursor = page.cursor
                     pages += 1
                 } while cursor != nil && pages < 200
-                try #require(lines == whole.lines)
+                try #require(lines == unpaged.lines)
                 try #require(pages > 20)
             }
         }
@@ -61,31 +61,31 @@ extension ClusterTests {
             return try #require(page)
         }
 
-        @Test("of the command line, with the cursor that it told, and a forged one is refused")
+        @Test("the CLI resumes from the cursor it printed and rejects a forged one")
         func commandLine() async throws {
             try await ProcessCluster.run { cluster in
-                try Self.plant(cluster)
-                func run(_ words: [String], at node: Int) async throws -> (Int32, [String]) {
+                try Self.populate(cluster)
+                func run(_ arguments: [String], at node: Int) async throws -> (Int32, [String]) {
                     let server = "\(cluster.plans[node].address)"
                     let result = try await Grep.tool(
-                        ["grep", "-n", "-A1", "--no-context-separator", "needle"] + words
+                        ["grep", "-n", "-A1", "--no-context-separator", "needle"] + arguments
                             + ["--server", server])
                     return (result.code, result.output.split(separator: "\n").map(String.init))
                 }
-                let (_, whole) = try await run([], at: 0)
+                let (_, unpaged) = try await run([], at: 0)
                 var lines: [String] = []
-                var words: [String] = []
+                var arguments: [String] = []
                 var pages = 0
                 repeat {
-                    let (code, page) = try await run(["--limit", "25"] + words, at: pages % 3)
+                    let (code, page) = try await run(["--limit", "25"] + arguments, at: pages % 3)
                     try #require(code == 0, "\(page)")
-                    let told = page.first { $0.hasPrefix("grepvine: stopped at --limit 25") }
-                    lines += page.filter { $0 != told }
-                    let cursor = told?.split(separator: " --cursor ").last.map(String.init)
-                    words = cursor.map { ["--cursor", $0] } ?? []
+                    let notice = page.first { $0.hasPrefix("grepvine: stopped at --limit 25") }
+                    lines += page.filter { $0 != notice }
+                    let cursor = notice?.split(separator: " --cursor ").last.map(String.init)
+                    arguments = cursor.map { ["--cursor", $0] } ?? []
                     pages += 1
-                } while !words.isEmpty && pages < 50
-                try #require(lines == whole && pages > 5)
+                } while !arguments.isEmpty && pages < 50
+                try #require(lines == unpaged && pages > 5)
                 let (code, refused) = try await run(["--cursor", "bm8"], at: 0)
                 try #require(code == 2 && refused.joined().contains("cursor is corrupt"))
             }

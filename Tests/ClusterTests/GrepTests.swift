@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Suite("Grep of a cluster")
+    @Suite("Cluster-wide grep")
     struct Grep {
         static let ripgrep = ServerProcess.find("rg")
 
@@ -14,42 +14,42 @@ extension ClusterTests {
         ]
 
         @Test(
-            "gives ripgrep's lines for every pattern, also with one of three nodes killed (G1, G2)",
+            "grep matches ripgrep on every pattern, also with one of three nodes killed (G1, G2)",
             .enabled(if: ripgrep != nil))
         func sameAsRipgrep() async throws {
             let ripgrep = try #require(Self.ripgrep)
             try await ProcessCluster.run { cluster in
                 let tree = cluster.directory.path + "/tree"
-                try Self.plant(tree)
+                try Self.populate(tree)
                 let servers = cluster.plans.map { "\($0.address)" }
                 let load = try await Self.tool(["load", tree, "--server", servers[0]])
                 try #require(load.code == 0, "\(load.output)")
                 try await Self.compare(ripgrep, tree, servers: servers)
                 cluster.kill9(1)
-                try await eventually("the survivors know", within: .seconds(10)) {
+                try await eventually("the surviving nodes accept writes", within: .seconds(10)) {
                     try cluster.redis(0).call("SET", "tree-is-loaded", "") == .ok
                 }
-                // The dead node is among the seeds still.
+                // The dead node is still in the server list.
                 try await Self.compare(
                     ripgrep, tree, servers: [servers[2], servers[1], servers[0]])
             }
         }
 
-        @Test("with two of three gone the answer is partial and says what is missing (G2)")
+        @Test("with one replica and two of three nodes dead, grep reports missing partitions (G2)")
         func partial() async throws {
-            let words = ["--replicas", "1"]
-            try await ProcessCluster.run(words: words) { cluster in
+            let arguments = ["--replicas", "1"]
+            try await ProcessCluster.run(arguments: arguments) { cluster in
                 for key in 0..<90 {
                     let set = try cluster.redis(0).call("SET", "doc\(key)", "needle \(key)\n")
                     try #require(set == .ok)
                 }
                 let server = "\(cluster.plans[0].address)"
-                let whole = try await Self.tool(["grep", "-c", "needle", "--server", server])
-                try #require(whole.code == 0)
-                try #require(whole.output.split(separator: "\n").count == 90)
+                let complete = try await Self.tool(["grep", "-c", "needle", "--server", server])
+                try #require(complete.code == 0)
+                try #require(complete.output.split(separator: "\n").count == 90)
                 cluster.kill9(1)
                 cluster.kill9(2)
-                let some = try await eventually("a partial answer", within: .seconds(20)) {
+                let some = try await eventually("a partial result", within: .seconds(20)) {
                     let run = try await Self.tool(["grep", "-c", "needle", "--server", server])
                     return run.code == 3 ? run : nil
                 }
@@ -60,7 +60,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("with two of three gone and three replicas one node still has it all")
+        @Test("with three replicas, the last surviving node returns a complete result")
         func oneLeft() async throws {
             try await ProcessCluster.run { cluster in
                 for key in 0..<30 {
@@ -72,7 +72,9 @@ extension ClusterTests {
                 try #require(try all.call("MSET", "doc30", "needle", "doc31", "needle") == .ok)
                 cluster.kill9(1)
                 cluster.kill9(2)
-                try await eventually("a whole answer of one node", within: .seconds(20)) {
+                try await eventually(
+                    "the surviving node returns a complete result", within: .seconds(20)
+                ) {
                     let run = try await Self.tool([
                         "grep", "-l", "needle", "--server", "\(cluster.plans[0].address)",
                     ])
@@ -98,13 +100,13 @@ extension ClusterTests {
             }
         }
 
-        static func tool(_ words: [String]) async throws -> (code: Int32, output: String) {
-            try await ServerProcess.run(ServerProcess.binary, words)
+        static func tool(_ arguments: [String]) async throws -> (code: Int32, output: String) {
+            try await ServerProcess.run(ServerProcess.binary, arguments)
         }
 
-        /// Some files of text in a few directories, the same in every run.
-        private static func plant(_ root: String) throws {
-            let words = [
+        /// Creates a deterministic directory tree of text files.
+        private static func populate(_ root: String) throws {
+            let vocabulary = [
                 "error", "Error:", "a.b(c)", "warning", "done", "fox", "foxes", "color", "colour",
                 "404", "77777", "foobaz", "barbaz", "x1y", "STRASSE", "straße", "250ms",
                 "someone@example.org", "the", "timeout", "running", "zebra", "e",
@@ -119,7 +121,8 @@ extension ClusterTests {
                 try FileManager.default.createDirectory(
                     atPath: directory, withIntermediateDirectories: true)
                 let lines = (0..<next(40)).map { _ in
-                    (0..<next(8)).map { _ in words[next(words.count)] }.joined(separator: " ")
+                    (0..<next(8)).map { _ in vocabulary[next(vocabulary.count)] }.joined(
+                        separator: " ")
                 }
                 // Some files end without a newline.
                 let text = lines.joined(separator: "\n") + (file % 4 == 0 ? "" : "\n")

@@ -4,15 +4,15 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    /// A node among people who mean it harm: it stays up, serves the others and stays small.
+    /// Checks that a node under attack stays up, serves other clients and bounds its memory.
     @Suite("Hostile clients")
     struct Hostile {
-        /// Whatever is done to it, a node with little data stays below this.
-        private static let mostBytes = 400 << 20
+        /// Memory bound for a node with little data, under any of these attacks.
+        private static let maxResidentBytes = 400 << 20
 
-        @Test("whoever sends a byte a second is cut off, on every port, and others are served")
+        @Test("a client sending one byte a second is disconnected on every port; others are served")
         func oneByteASecond() async throws {
-            try await ProcessCluster.run(1, words: ["--client-timeout", "2s"]) { cluster in
+            try await ProcessCluster.run(1, arguments: ["--client-timeout", "2s"]) { cluster in
                 let plan = cluster.plans[0]
                 let slow = [
                     (plan.respPort, Array("*2\r\n$4\r\nECHO\r\n$20\r\nabcdefghijkl".utf8)),
@@ -20,7 +20,7 @@ extension ClusterTests {
                     (plan.port, Array(repeating: UInt8(0), count: 20)),
                     (plan.httpPort, Array("GET /metrics HTTP/1.1\r\nHost: x\r\n".utf8)),
                 ]
-                let face = try cluster.redis(0)
+                let redis = try cluster.redis(0)
                 var sockets = try slow.map { (try TCPSocket(port: $0.0), $0.1[...]) }
                 let clock = ContinuousClock()
                 let end = clock.now + .seconds(8)
@@ -34,52 +34,54 @@ extension ClusterTests {
                     }
                     let pace = clock.now + .seconds(1)
                     while clock.now < pace, !sockets.isEmpty {
-                        try #require(try face.call("PING") == .simple("PONG"))
+                        try #require(try redis.call("PING") == .simple("PONG"))
                         try await Task.sleep(for: .milliseconds(50))
                     }
                 }
-                try #require(sockets.isEmpty, "\(sockets.count) of 4 were not cut off")
+                try #require(sockets.isEmpty, "\(sockets.count) of 4 clients were not disconnected")
                 let metrics = try cluster.http(0, "/metrics").body
                 try #require(Self.metric("connections_disconnected_total", metrics) >= 3)
             }
         }
 
-        @Test("whoever asks for gigabytes and never reads is cut off before they are made (W6)")
+        @Test("a client that requests gigabytes and never reads is disconnected early (W6)")
         func neverReads() async throws {
-            try await ProcessCluster.run(1, words: ["--client-timeout", "2s"]) { cluster in
-                let face = try cluster.redis(0, timeout: .seconds(5))
+            try await ProcessCluster.run(1, arguments: ["--client-timeout", "2s"]) { cluster in
+                let redis = try cluster.redis(0, timeout: .seconds(5))
                 let value = String(repeating: "v", count: 4 << 20)
-                try #require(try face.call("SET", "big", value) == .ok)
+                try #require(try redis.call("SET", "big", value) == .ok)
                 let before = try cluster.process(0).residentBytes
                 let get = RedisTestClient.command(["GET", "big"])
                 let greedy = try TCPSocket(port: cluster.plans[0].respPort, receiveBuffer: 4096)
                 try greedy.write(Array(repeating: get, count: 1000).flatMap { $0 })
-                try await eventually("the node cut it off", within: .seconds(15)) {
-                    try #require(try face.call("PING") == .simple("PONG"))
-                    try #require(try cluster.process(0).residentBytes - before < Self.mostBytes)
-                    return try Self.isGone(greedy, cluster)
+                try await eventually("the node disconnects the client", within: .seconds(15)) {
+                    try #require(try redis.call("PING") == .simple("PONG"))
+                    try #require(
+                        try cluster.process(0).residentBytes - before < Self.maxResidentBytes)
+                    return try Self.wasDisconnected(greedy, cluster)
                 }
-                // The same in one command.
+                // Repeat the attack with a single command.
                 let many = try TCPSocket(port: cluster.plans[0].respPort, receiveBuffer: 4096)
                 try many.write(
                     RedisTestClient.command(["MGET"] + Array(repeating: "big", count: 500)))
-                try await eventually("the node cut it off, too", within: .seconds(15)) {
-                    try #require(try cluster.process(0).residentBytes - before < Self.mostBytes)
-                    return try Self.isGone(many, cluster, count: 2)
+                try await eventually("the node disconnects the MGET client", within: .seconds(15)) {
+                    try #require(
+                        try cluster.process(0).residentBytes - before < Self.maxResidentBytes)
+                    return try Self.wasDisconnected(many, cluster, count: 2)
                 }
-                try #require(try face.call("GET", "big").text == value)
+                try #require(try redis.call("GET", "big").text == value)
             }
         }
 
-        @Test("clients that fill the limit shut out neither health checks nor tools (W6)")
+        @Test("health checks and RPC still work when Redis clients reach the connection limit (W6)")
         func fullOfClients() async throws {
-            try await ProcessCluster.run(1, words: ["--max-connections", "5"]) { cluster in
+            try await ProcessCluster.run(1, arguments: ["--max-connections", "5"]) { cluster in
                 let idle = try (0..<5).map { _ in try cluster.redis(0) }
-                for face in idle { try #require(try face.call("PING") == .simple("PONG")) }
-                // Told why, and then closed.
+                for redis in idle { try #require(try redis.call("PING") == .simple("PONG")) }
+                // The extra client gets an error and is disconnected.
                 let late = try TCPSocket(port: cluster.plans[0].respPort, timeout: .seconds(5))
-                let told = String(decoding: try late.readToEnd(), as: UTF8.self)
-                #expect(told == "-ERR max number of clients reached\r\n")
+                let reply = String(decoding: try late.readToEnd(), as: UTF8.self)
+                #expect(reply == "-ERR max number of clients reached\r\n")
                 for _ in 0..<100 { #expect(try cluster.http(0, "/livez").status == 200) }
                 let seeds = [Address(host: "127.0.0.1", port: cluster.plans[0].port)]
                 try await withClient(GrepvineClientConfiguration(seeds: seeds)) { client in
@@ -89,28 +91,28 @@ extension ClusterTests {
             }
         }
 
-        @Test("many small commands with large answers all come through to a client that reads")
+        @Test("a client that reads receives every large reply to a pipeline of small commands")
         func readsSlowly() async throws {
             try await ProcessCluster.run(1) { cluster in
-                let face = try cluster.redis(0)
+                let redis = try cluster.redis(0)
                 let value = String(repeating: "v", count: 1 << 20)
-                try #require(try face.call("SET", "big", value) == .ok)
+                try #require(try redis.call("SET", "big", value) == .ok)
                 let get = RedisTestClient.command(["GET", "big"])
                 let inline = Array("PING \"a  b\"\r\n".utf8)
                 let flood = (0..<100).flatMap { _ in get + inline }
-                try face.socket.write(flood)
+                try redis.socket.write(flood)
                 for _ in 0..<100 {
-                    try #require(try face.reply().text?.utf8.count == 1 << 20)
-                    try #require(try face.reply().text == "a  b")
+                    try #require(try redis.reply().text?.utf8.count == 1 << 20)
+                    try #require(try redis.reply().text == "a  b")
                 }
             }
         }
 
-        @Test("a client that sends all and closes its side still gets every answer")
+        @Test("a client that half-closes its connection still gets every reply")
         func halfClosed() async throws {
             try await ProcessCluster.run { cluster in
-                let face = try cluster.redis(0)
-                try #require(try face.call("SET", "k", "value") == .ok)
+                let redis = try cluster.redis(0)
+                try #require(try redis.call("SET", "k", "value") == .ok)
                 for ending in ["", "QUIT\r\n"] {
                     let socket = try TCPSocket(port: cluster.plans[1].respPort)
                     let commands = String(repeating: "GET k\r\n", count: 50) + ending
@@ -125,7 +127,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("lengths of four gigabytes reserve nothing and end the connection")
+        @Test("a declared length of 4 GiB allocates nothing and closes the connection")
         func hugeLengths() async throws {
             try await ProcessCluster.run(1) { cluster in
                 let plan = cluster.plans[0]
@@ -152,10 +154,10 @@ extension ClusterTests {
             }
         }
 
-        @Test("garbage on every port of every node harms nobody")
+        @Test("random bytes on every port of every node do not disrupt the cluster")
         func garbage() async throws {
             try await ProcessCluster.run { cluster in
-                let face = try cluster.redis(0)
+                let redis = try cluster.redis(0)
                 var generator = SystemRandomNumberGenerator()
                 for round in 0..<60 {
                     let plan = cluster.plans[round % 3]
@@ -165,50 +167,51 @@ extension ClusterTests {
                     Datagram.send(Array(bytes.prefix(1400)), to: plan.port)
                     for port in [plan.port, plan.respPort, plan.httpPort] {
                         let socket = try TCPSocket(port: port)
-                        // The node may have closed before all was written.
+                        // The node may close the connection before the write finishes.
                         try? socket.write(bytes)
                     }
-                    try #require(try face.call("SET", "k", "\(round)") == .ok)
-                    try #require(try face.call("GET", "k").text == "\(round)")
+                    try #require(try redis.call("SET", "k", "\(round)") == .ok)
+                    try #require(try redis.call("GET", "k").text == "\(round)")
                 }
                 for index in 0..<3 {
                     try #require(try cluster.process(index).exitCode == nil)
                     try #require(try cluster.http(index, "/readyz").status == 200)
-                    try #require(try cluster.process(index).residentBytes < Self.mostBytes)
+                    try #require(try cluster.process(index).residentBytes < Self.maxResidentBytes)
                 }
             }
         }
 
-        @Test("clients that take every connection cannot part a cluster (W6)")
+        @Test("clients that exhaust the connection limit cannot partition the cluster (W6)")
         func connectionFlood() async throws {
-            try await ProcessCluster.run(words: ["--max-connections", "20"]) { cluster in
+            try await ProcessCluster.run(arguments: ["--max-connections", "20"]) { cluster in
                 let flood = (0..<60).compactMap { number in
                     let plan = cluster.plans[0]
                     return try? TCPSocket(port: number % 2 == 0 ? plan.respPort : plan.httpPort)
                 }
                 try #require(flood.count == 60)
                 try await cluster.restart(1)
-                try await eventually("n1 and n2 work together at ALL") {
-                    let face = try cluster.redis(1)
-                    _ = try face.call("CONSISTENCY", "ALL")
-                    return try face.call("SET", "k", "v") == .ok
+                try await eventually("a write at ALL succeeds through n2") {
+                    let redis = try cluster.redis(1)
+                    _ = try redis.call("CONSISTENCY", "ALL")
+                    return try redis.call("SET", "k", "v") == .ok
                 }
                 for socket in flood { socket.close() }
-                try await eventually("n1 takes clients again") {
+                try await eventually("n1 accepts clients again") {
                     try cluster.redis(0).call("GET", "k").text == "v"
                 }
             }
         }
 
-        /// Nothing can be read and the other side is gone; does not wait.
+        /// Returns whether the peer has closed the connection, without blocking.
         private static func isClosed(_ socket: TCPSocket) -> Bool {
             var byte: UInt8 = 0
             let count = recv(socket.descriptor, &byte, 1, Int32(MSG_DONTWAIT))
             return count == 0 || (count < 0 && errno != EAGAIN)
         }
 
-        /// The node has as many connections as honest clients have.
-        private static func isGone(
+        /// Returns whether the node has disconnected at least `count` clients and only the test's
+        /// own connections remain.
+        private static func wasDisconnected(
             _ socket: TCPSocket, _ cluster: ProcessCluster, count: Int = 1
         ) throws -> Bool {
             let metrics = try cluster.http(0, "/metrics").body

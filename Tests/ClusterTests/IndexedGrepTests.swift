@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Suite("Grep of a cluster with indexes")
+    @Suite("Cluster-wide grep with trigram indexes")
     struct IndexedGrep {
         private static let patterns = [
             ["needle"], ["-i", "NEEDLE"], ["^needle 7"], ["-c", "line 1"], ["-l", "needle 77"],
@@ -11,14 +11,14 @@ extension ClusterTests {
         ]
 
         @Test(
-            "gives ripgrep's lines, and reads little for what is rare",
+            "an indexed grep matches ripgrep and scans little data for a rare pattern",
             .enabled(if: Grep.ripgrep != nil))
         func sameAsRipgrep() async throws {
             let ripgrep = try #require(Grep.ripgrep)
-            // Sixteen megabytes make segments of half a megabyte.
-            try await ProcessCluster.run(words: ["--max-memory", "16m"]) { cluster in
+            // A 16 MiB memory limit gives 512 KiB segments.
+            try await ProcessCluster.run(arguments: ["--max-memory", "16m"]) { cluster in
                 let tree = cluster.directory.path + "/tree"
-                try Self.plant(tree)
+                try Self.populate(tree)
                 let servers = cluster.plans.map { "\($0.address)" }
                 let load = try await Grep.tool(["load", tree, "--server", servers[0]])
                 try #require(load.code == 0, "\(load.output)")
@@ -32,7 +32,7 @@ extension ClusterTests {
                 let rare = try await Grep.tool(["grep", "needle 777", "--server", servers[0]])
                 try #require(rare.code == 0, "\(rare.output)")
                 let read = try Self.metric("searched_bytes_total", of: 0, cluster) - before
-                // The open segment's end may have no index yet.
+                // The tail of the open segment may not be indexed yet.
                 try #require(read < 1_000_000, "\(read) bytes")
                 try #require(try Self.metric("search_skipped_bytes_total", of: 0, cluster) > 0)
             }
@@ -46,8 +46,8 @@ extension ClusterTests {
             return try #require(line?.split(separator: " ").last.flatMap { Int($0) })
         }
 
-        /// Three megabytes of text, the same in every run.
-        private static func plant(_ root: String) throws {
+        /// Creates about 3 MB of deterministic text files.
+        private static func populate(_ root: String) throws {
             for file in 0..<300 {
                 let directory = "\(root)/d\(file % 7)"
                 try FileManager.default.createDirectory(

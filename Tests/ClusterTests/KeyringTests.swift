@@ -9,18 +9,18 @@ extension ClusterTests {
     struct Keyrings {
         private static let keys = (1...3).map { SecretKey.numbered($0) }
 
-        /// Runs nodes that get their key from a file of their own.
+        /// Runs `body` on nodes that each read the gossip key from their own file.
         private static func run(
-            _ count: Int = 3, words: [String] = [], data: Bool = true,
+            _ count: Int = 3, arguments: [String] = [], data: Bool = true,
             _ body: (ProcessCluster) async throws -> Void
         ) async throws {
             try await ProcessCluster.run(count, starting: false) { cluster in
                 for index in 0..<count {
                     let file = cluster.directory.path + "/key\(index)"
                     try write(0, to: file)
-                    cluster.plans[index].words += words + ["--gossip-key-file", file]
+                    cluster.plans[index].arguments += arguments + ["--gossip-key-file", file]
                     if data {
-                        cluster.plans[index].words += [
+                        cluster.plans[index].arguments += [
                             "--data", cluster.directory.path + "/d\(index)",
                         ]
                     }
@@ -38,15 +38,15 @@ extension ClusterTests {
             try await cluster.waitReady()
         }
 
-        /// One step of a rotation through the tool, as an operator does it.
+        /// Runs one `grepvine keyring` command, authenticated with the given key.
         private static func keyring(
-            _ cluster: ProcessCluster, _ node: Int, _ words: [String], with key: Int = 0
+            _ cluster: ProcessCluster, _ node: Int, _ arguments: [String], with key: Int = 0
         ) async throws -> (code: Int32, output: String) {
             let file = cluster.directory.path + "/operator"
             try write(key, to: file)
             let access = ["--server", "\(cluster.plans[node].address)", "--gossip-key-file", file]
             return try await ServerProcess.run(
-                ServerProcess.binary, ["keyring"] + words + access)
+                ServerProcess.binary, ["keyring"] + arguments + access)
         }
 
         private static func report(_ cluster: ProcessCluster, _ node: Int) async throws
@@ -65,7 +65,7 @@ extension ClusterTests {
         }
 
         @Test(
-            "add, use and remove under load: no datagram is dropped for its key, nobody dies (S6)")
+            "key rotation under load drops no datagram and gets no node declared dead (S6)")
         func rotation() async throws {
             try await Self.run { cluster in
                 try await Self.start(cluster)
@@ -74,16 +74,16 @@ extension ClusterTests {
                 try await Self.underLoad(cluster) {
                     for step in 0..<2 {
                         try Self.write(step + 1, to: file)
-                        for (node, words) in [
+                        for (node, arguments) in [
                             (step, ["add", "@" + file]), (1, ["use", names[step + 1]]),
                             (2, ["remove", names[step]]),
                         ] {
-                            let key = words[0] == "remove" ? step + 1 : step
-                            let done = try await Self.keyring(cluster, node, words, with: key)
-                            try #require(done.code == 0, "\(words): \(done.output)")
-                            // Some gossip under each ring.
+                            let key = arguments[0] == "remove" ? step + 1 : step
+                            let done = try await Self.keyring(cluster, node, arguments, with: key)
+                            try #require(done.code == 0, "\(arguments): \(done.output)")
+                            // Let some gossip pass with each version of the keyring.
                             let before = try Self.metric(cluster, 0, "gossip_decrypted_total")
-                            try await eventually("gossip goes on") {
+                            try await eventually("gossip continues") {
                                 try Self.metric(cluster, 0, "gossip_decrypted_total") > before + 8
                             }
                         }
@@ -97,27 +97,27 @@ extension ClusterTests {
                     try #require(try Self.metric(cluster, index, "gossip_keyring_version") == 6)
                     try #require(!cluster.log(index).contains("member-died"))
                     let path = cluster.directory.path + "/d\(index)/keyring"
-                    let facts = try FileManager.default.attributesOfItem(atPath: path)
-                    try #require((facts[.posixPermissions] as? NSNumber)?.intValue == 0o600)
+                    let attributes = try FileManager.default.attributesOfItem(atPath: path)
+                    try #require((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o600)
                 }
-                // The configuration still says the first key: what is on disk is newer.
-                try await Self.startAgain(cluster, 1)
+                // The configuration still names the first key, but the persisted keyring is newer.
+                try await Self.restart(cluster, 1)
                 try #require(cluster.log(1).contains("gossip-key-ignored"))
             }
         }
 
-        /// Writes and reads at QUORUM all the time, every one of which must succeed.
+        /// Runs `body` during continuous QUORUM writes and reads, all of which must succeed.
         private static func underLoad(
             _ cluster: ProcessCluster, _ body: () async throws -> Void
         ) async throws {
             let ports = cluster.plans.map(\.respPort)
             let load = Task.detached {
                 var count = 0
-                let faces = try ports.map { try RedisTestClient(port: $0) }
+                let clients = try ports.map { try RedisTestClient(port: $0) }
                 while !Task.isCancelled {
                     let (key, value) = ("k\(count % 50)", "v\(count)")
-                    guard try faces[count % 3].call("SET", key, value) == .ok,
-                        try faces[(count + 1) % 3].call("GET", key).text == value
+                    guard try clients[count % 3].call("SET", key, value) == .ok,
+                        try clients[(count + 1) % 3].call("GET", key).text == value
                     else { throw HarnessError("operation \(count) failed") }
                     count += 1
                 }
@@ -134,16 +134,16 @@ extension ClusterTests {
             try #require(count > 100)
         }
 
-        /// Kills a node and starts it; the others see its new life. What it recovers is not the
-        /// matter here, so nobody waits until it is ready.
-        private static func startAgain(_ cluster: ProcessCluster, _ index: Int) async throws {
+        /// Kills and restarts a node, and waits until its peers see the new boot epoch. Does not
+        /// wait for readiness, because recovery is not under test.
+        private static func restart(_ cluster: ProcessCluster, _ index: Int) async throws {
             let name = "n\(index + 1)"
             let others = (0..<3).filter { $0 != index }
             let before = try await member(cluster, name, seenBy: others[0])?.bootEpoch ?? 0
             cluster.kill9(index)
             try cluster.start(index)
             for other in others {
-                try await eventually("n\(other + 1) sees the new life of \(name)") {
+                try await eventually("n\(other + 1) sees the new boot epoch of \(name)") {
                     let seen = try await member(cluster, name, seenBy: other)
                     return seen?.liveness == .alive && seen?.bootEpoch ?? 0 > before
                 }
@@ -166,13 +166,13 @@ extension ClusterTests {
             try await member(cluster, name, seenBy: index)?.liveness
         }
 
-        @Test("a node with another key is counted, logged and kept out on both sides (S6)")
+        @Test("a node with the wrong key cannot join, and both sides count and log it (S6)")
         func wrongKey() async throws {
             try await Self.run { cluster in
                 let file = cluster.directory.path + "/key2"
                 try Self.write(1, to: file)
                 for index in 0..<3 { try cluster.start(index) }
-                try await eventually("both sides count and say so") {
+                try await eventually("both sides count and log the unknown key") {
                     try cluster.log(0).contains("which is not in this node's keyring")
                         && cluster.log(2).contains("which is not in this node's keyring")
                         && cluster.log(2).contains(
@@ -189,7 +189,7 @@ extension ClusterTests {
                     try #require(!log.contains(Self.keys[0].text))
                     try #require(!log.contains(Self.keys[1].text))
                 }
-                // With the right key it belongs to them.
+                // With the right key, the node joins.
                 cluster.kill9(2)
                 try Self.write(0, to: file)
                 try FileManager.default.removeItem(atPath: cluster.directory.path + "/d2/keyring")
@@ -199,14 +199,14 @@ extension ClusterTests {
         }
 
         @Test(
-            "who is away is named, is not cut off by mistake, and catches up when it returns (S6)")
-        func away() async throws {
+            "rotation reports a down node, needs --force, and the node catches up later (S6)")
+        func nodeDown() async throws {
             try await Self.run { cluster in
                 try await Self.start(cluster)
                 cluster.kill9(2)
                 let file = cluster.directory.path + "/next"
                 try Self.write(1, to: file)
-                try await eventually("n3 is known to be gone") {
+                try await eventually("n3 is declared dead") {
                     try await Self.liveness(cluster, "n3", seenBy: 0) == .dead
                 }
                 let added = try await Self.keyring(cluster, 0, ["add", "@" + file])
@@ -218,9 +218,9 @@ extension ClusterTests {
                 let forced = try await Self.keyring(
                     cluster, 0, ["use", "\(Self.keys[1].id)", "--force"])
                 try #require(forced.code == 3)
-                // It knows the old key only, and that is enough to be told the new one.
+                // n3 has only the old key, which is enough to receive the new one.
                 try cluster.start(2)
-                try await eventually("n3 holds the ring") {
+                try await eventually("n3 has the current keyring") {
                     let report = try await Self.report(cluster, 0)
                     return report.nodes.allSatisfy { $0.state == .current }
                 }
@@ -231,7 +231,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("whoever holds no key of the cluster changes nothing")
+        @Test("a keyring change without a cluster key is rejected")
         func unauthorized() async throws {
             try await Self.run(1) { cluster in
                 try await Self.start(cluster)
@@ -244,17 +244,19 @@ extension ClusterTests {
             }
         }
 
-        @Test("encryption is turned on in a running cluster, step by step, and nobody is lost (S6)")
+        @Test("a rolling restart enables encryption without losing a member (S6)")
         func turningOn() async throws {
             try await Self.run { cluster in
                 let plain = cluster.plans
-                for index in 0..<3 { cluster.plans[index].words += ["--gossip-encryption", "off"] }
+                for index in 0..<3 {
+                    cluster.plans[index].arguments += ["--gossip-encryption", "off"]
+                }
                 try await Self.start(cluster)
                 for mode in ["accept", "prefer", "require"] {
                     for index in 0..<3 {
-                        cluster.plans[index].words = plain[index].words
-                        cluster.plans[index].words += ["--gossip-encryption", mode]
-                        try await Self.startAgain(cluster, index)
+                        cluster.plans[index].arguments = plain[index].arguments
+                        cluster.plans[index].arguments += ["--gossip-encryption", mode]
+                        try await Self.restart(cluster, index)
                     }
                     for index in 0..<3 {
                         try #require(
@@ -264,11 +266,11 @@ extension ClusterTests {
                 for index in 0..<3 {
                     try #require(try Self.metric(cluster, index, "gossip_decrypted_total") > 0)
                 }
-                // A step too far at once: both sides say why they do not hear one another.
-                cluster.plans[2].words = plain[2].words + ["--gossip-encryption", "off"]
+                // When the modes are too far apart, both sides log why they cannot communicate.
+                cluster.plans[2].arguments = plain[2].arguments + ["--gossip-encryption", "off"]
                 cluster.kill9(2)
                 try cluster.start(2)
-                try await eventually("both sides say so") {
+                try await eventually("both sides log the mismatch") {
                     cluster.log(0).contains(
                         "sends unencrypted gossip, but this node requires encryption")
                         && cluster.log(2).contains("accepts only encrypted gossip")
@@ -279,14 +281,14 @@ extension ClusterTests {
 }
 
 extension SecretKey {
-    /// Keys that differ from one another and are the same in each run.
+    /// Returns a deterministic key that is distinct for each number.
     fileprivate static func numbered(_ number: Int) -> SecretKey {
         let digits = String(repeating: "0\(number)", count: size)
         guard let key = SecretKey(text: digits) else { preconditionFailure("\(digits)") }
         return key
     }
 
-    /// As a key file holds it.
+    /// The key in hexadecimal, as stored in a key file.
     fileprivate var text: String {
         bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }

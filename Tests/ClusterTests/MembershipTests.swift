@@ -5,31 +5,33 @@ import Testing
 extension ClusterTests {
     @Suite("Membership of real processes")
     struct Membership {
-        /// Raised for the long run: `GREPVINE_STALL=20 swift test --filter ClusterTests`.
+        /// How long the node is paused. For a longer run: `GREPVINE_STALL=20 swift test --filter
+        /// ClusterTests`.
         private static var stall: Duration {
             .seconds(Int(ProcessInfo.processInfo.environment["GREPVINE_STALL"] ?? "") ?? 4)
         }
 
-        @Test("a stopped process is suspected, refutes when it goes on, and stays in the topology")
+        @Test("a paused node is suspected, refutes on resuming, and stays in the topology")
         func stopped() async throws {
             try await ProcessCluster.run { cluster in
                 let before = try await Self.members(cluster, 0)
-                cluster.stop(1)
-                defer { cluster.cont(1) }
+                cluster.pause(1)
+                defer { cluster.resume(1) }
                 let clock = ContinuousClock()
                 let end = clock.now + Self.stall
                 try await eventually("n2 is suspected by both", within: Self.stall) {
                     [0, 2].allSatisfy { cluster.log($0).contains("member-suspected") }
                 }
-                try await eventually("the stop is over", within: .seconds(60)) { clock.now >= end }
-                // Given up or not, it keeps its place and its partitions.
+                try await eventually("the pause is over", within: .seconds(60)) { clock.now >= end }
+                // The node keeps its membership and its partitions even if it was declared dead.
                 let during = try await Self.members(cluster, 0)
                 try #require(during.map(\.id) == before.map(\.id))
                 try #require(during.map(\.ownedPartitions) == before.map(\.ownedPartitions))
-                cluster.cont(1)
+                cluster.resume(1)
                 for index in 0..<3 {
-                    try await eventually("n\(index + 1) sees everybody alive", within: .seconds(20))
-                    {
+                    try await eventually(
+                        "n\(index + 1) sees all members alive", within: .seconds(20)
+                    ) {
                         try await Self.members(cluster, index).allSatisfy { $0.liveness == .alive }
                     }
                 }
@@ -42,7 +44,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("of two processes with one id the second ends, and both name the other (S1)")
+        @Test("a process with a duplicate id exits, and each process logs the other's address (S1)")
         func duplicate() async throws {
             try await ProcessCluster.run { cluster in
                 let ports = try LoopbackPort.free(3)
@@ -54,17 +56,17 @@ extension ClusterTests {
                         "--seeds", cluster.plans.map { "\($0.address)" }.joined(separator: ","),
                     ], log: log)
                 defer { double.kill9() }
-                let code = try await eventually("the second process ends", within: .seconds(10)) {
+                let code = try await eventually("the second process exits", within: .seconds(10)) {
                     double.exitCode
                 }
                 #expect(code == 2)
                 #expect(double.logText.contains("\(cluster.plans[0].address)"))
-                try await eventually("the first names the second") {
+                try await eventually("the first process logs the address of the second") {
                     cluster.log(0).contains("127.0.0.1:\(ports[0]) uses this node's id")
                 }
                 try #require(cluster.process(0).exitCode == nil)
                 for index in 1..<3 {
-                    try await eventually("n\(index + 1) sees the first one") {
+                    try await eventually("n\(index + 1) sees the first process alive") {
                         let first = try await Self.members(cluster, index).first { $0.name == "n1" }
                         return first?.address == cluster.plans[0].address
                             && first?.liveness == .alive
@@ -73,15 +75,16 @@ extension ClusterTests {
             }
         }
 
-        @Test("a seed may be a name, and its metrics tell what gossip does")
+        @Test("seeds may be host names, and the node exports gossip metrics")
         func seedByName() async throws {
             try await ProcessCluster.run(starting: false) { cluster in
                 for index in 0..<3 {
                     let others = cluster.plans.map { "localhost:\($0.port)" }
-                    guard let place = cluster.plans[index].words.firstIndex(of: "--seeds") else {
-                        throw HarnessError("a plan without seeds")
+                    guard let position = cluster.plans[index].arguments.firstIndex(of: "--seeds")
+                    else {
+                        throw HarnessError("the node has no --seeds argument")
                     }
-                    cluster.plans[index].words[place + 1] = others.joined(separator: ",")
+                    cluster.plans[index].arguments[position + 1] = others.joined(separator: ",")
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()

@@ -1,14 +1,14 @@
 import Foundation
 import Glibc
 
-/// A switch with some nodes, each in a network namespace of its own, so that packets can be lost in
-/// one direction. Needs root and iproute2; everything goes with the object.
+/// A bridge that connects nodes in separate network namespaces, so that packets can be dropped in
+/// one direction. Requires root and iproute2. The namespaces are deleted on deinit.
 final class NamespaceNetwork {
     private static let tool = ServerProcess.find("ip") ?? "/usr/sbin/ip"
     private let prefix = "gvt\(getpid())-\(UInt32.random(in: 0..<10_000))"
-    private var made: [String] = []
+    private var namespaces: [String] = []
 
-    /// Whether this process may make namespaces at all.
+    /// Returns whether this process can create network namespaces.
     static func isPossible() -> Bool {
         guard geteuid() == 0, ServerProcess.find("ip") != nil else { return false }
         return (try? NamespaceNetwork(1)) != nil
@@ -21,18 +21,18 @@ final class NamespaceNetwork {
         for index in 0..<count { try plug(index) }
     }
 
-    deinit { for name in made { _ = try? Self.call(["netns", "del", name]) } }
+    deinit { for name in namespaces { _ = try? Self.call(["netns", "del", name]) } }
 
     static func host(_ index: Int) -> String { "10.214.0.\(index + 1)" }
 
-    /// What starts a program in a node's namespace: an executable and its first words.
-    func entry(_ index: Int) -> (executable: String, words: [String]) {
+    /// Returns the executable and leading arguments that run a command in a node's namespace.
+    func entry(_ index: Int) -> (executable: String, arguments: [String]) {
         (Self.tool, ["netns", "exec", name(index)])
     }
 
-    /// From now on nothing from one node reaches the other: it goes to a card that nobody has. The
-    /// way back stays as it is, and the sender is told nothing.
-    func loseAll(from source: Int, to target: Int) throws {
+    /// Silently drops all packets from `source` to `target` by sending them to an unused MAC
+    /// address. The reverse direction is unaffected.
+    func dropPackets(from source: Int, to target: Int) throws {
         try run(
             "-n", name(source), "neigh", "replace", Self.host(target), "lladdr",
             "02:00:00:00:00:01", "dev", "eth0", "nud", "permanent")
@@ -55,27 +55,27 @@ final class NamespaceNetwork {
 
     private func add(_ name: String) throws {
         try run("netns", "add", name)
-        made.append(name)
+        namespaces.append(name)
     }
 
-    private func hub(_ words: String...) throws {
-        try run(["-n", "\(prefix)-hub"] + words)
+    private func hub(_ arguments: String...) throws {
+        try run(["-n", "\(prefix)-hub"] + arguments)
     }
 
-    private func run(_ words: String...) throws { try run(words) }
+    private func run(_ arguments: String...) throws { try run(arguments) }
 
-    private func run(_ words: [String]) throws {
-        let (code, output) = try Self.call(words)
+    private func run(_ arguments: [String]) throws {
+        let (code, output) = try Self.call(arguments)
         guard code == 0 else {
-            throw HarnessError("ip \(words.joined(separator: " ")): \(output)")
+            throw HarnessError("ip \(arguments.joined(separator: " ")): \(output)")
         }
     }
 
-    private static func call(_ words: [String]) throws -> (code: Int32, output: String) {
+    private static func call(_ arguments: [String]) throws -> (code: Int32, output: String) {
         let process = Process()
         let pipe = Pipe()
         process.executableURL = URL(fileURLWithPath: tool)
-        process.arguments = words
+        process.arguments = arguments
         process.standardOutput = pipe
         process.standardError = pipe
         try process.run()

@@ -2,7 +2,7 @@ import Foundation
 import Testing
 
 extension ClusterTests {
-    @Suite("Packets that are lost in one direction")
+    @Suite("One-way packet loss")
     struct OneWayLoss {
         private static let port: UInt16 = 7946
 
@@ -19,17 +19,17 @@ extension ClusterTests {
                     try await Self.states(network, index) == ["alive", "alive", "alive"]
                 }
             }
-            try network.loseAll(from: 0, to: 2)
-            // Nothing comes through, not even a question of the tool.
+            try network.dropPackets(from: 0, to: 2)
+            // Confirm that the link is down: a CLI request over it fails.
             let entry = network.entry(0)
             let asked = try await ServerProcess.run(
                 entry.executable,
-                entry.words + [
+                entry.arguments + [
                     ServerProcess.binary, "members", "--timeout", "1s", "--server",
                     "\(NamespaceNetwork.host(2)):\(Self.port)",
                 ])
             try #require(asked.code != 0)
-            // Twenty-five rounds of probes, six times the shortest suspicion.
+            // Five seconds are 25 probe rounds, six times the minimum suspicion timeout.
             let end = ContinuousClock.now + .seconds(5)
             while ContinuousClock.now < end {
                 for index in 0..<3 {
@@ -37,8 +37,8 @@ extension ClusterTests {
                 }
             }
             for node in nodes { try #require(!node.logText.contains("member-died")) }
-            // Without the third node's help the same member is lost.
-            try network.loseAll(from: 1, to: 2)
+            // Once indirect probes fail too, the member is declared dead.
+            try network.dropPackets(from: 1, to: 2)
             for index in 0..<2 {
                 try await eventually("n\(index + 1) gives n3 up") {
                     nodes[index].logText.contains("member-died")
@@ -57,7 +57,7 @@ extension ClusterTests {
             let seeds = (0..<3).map { "\(NamespaceNetwork.host($0)):\(port)" }
             let entry = network.entry(index)
             return try ServerProcess(
-                entry.words + [
+                entry.arguments + [
                     ServerProcess.binary, "serve", "--name", "n\(index + 1)", "--listen",
                     NamespaceNetwork.host(index), "--port", "\(port)", "--resp-port", "0",
                     "--http-port", "0", "--seeds", seeds.joined(separator: ","), "--expect", "3",
@@ -65,14 +65,14 @@ extension ClusterTests {
                 ], log: directory.path + "/n\(index + 1).log", executable: entry.executable)
         }
 
-        /// Of all members as one node sees them, in no order.
+        /// Returns the states of all members as one node sees them, in no particular order.
         private static func states(
             _ network: NamespaceNetwork, _ index: Int
         ) async throws -> [String] {
             let entry = network.entry(index)
             let shown = try await ServerProcess.run(
                 entry.executable,
-                entry.words + [
+                entry.arguments + [
                     ServerProcess.binary, "members", "--server",
                     "\(NamespaceNetwork.host(index)):\(port)",
                 ])

@@ -3,53 +3,53 @@ import Glibc
 import GrepvineClient
 import Testing
 
-/// Some nodes of one cluster, each a process of its own.
+/// A test cluster in which each node is a separate process.
 final class ProcessCluster {
-    /// How one node is started.
-    struct Plan {
+    /// The name, ports, arguments and environment that a node is started with.
+    struct NodePlan {
         var name: String
         var port: UInt16
         var respPort: UInt16
         var httpPort: UInt16
-        /// What comes behind ports and name.
-        var words: [String]
+        /// Command-line arguments that follow the name and ports.
+        var arguments: [String]
         var environment: [String: String] = [:]
 
         var address: Address { Address(host: "127.0.0.1", port: port) }
 
-        var allWords: [String] {
+        var commandLine: [String] {
             [
                 "serve", "--name", name, "--port", "\(port)", "--resp-port", "\(respPort)",
                 "--http-port", "\(httpPort)",
-            ] + words
+            ] + arguments
         }
     }
 
     let directory: TemporaryDirectory
-    var plans: [Plan]
+    var plans: [NodePlan]
     private(set) var processes: [ServerProcess?]
 
-    private init(_ plans: [Plan]) throws {
+    private init(_ plans: [NodePlan]) throws {
         directory = try TemporaryDirectory()
         self.plans = plans
         processes = plans.map { _ in nil }
     }
 
-    /// Runs `body` with `count` nodes that were told of one another, and ends them.
+    /// Runs `body` with `count` nodes that have one another as seeds, then kills them.
     static func run(
-        _ count: Int = 3, words: [String] = [], starting: Bool = true,
+        _ count: Int = 3, arguments: [String] = [], starting: Bool = true,
         _ body: (ProcessCluster) async throws -> Void
     ) async throws {
         let ports = try LoopbackPort.free(count * 3)
         let seeds = (0..<count).map { "127.0.0.1:\(ports[$0])" }
         let plans = (0..<count).map { index in
-            // Each node sees the seeds in another order.
+            // Each node gets the seeds in a different order.
             let own = (0..<count).map { seeds[($0 + index) % count] }.joined(separator: ",")
             let joining = count > 1 ? ["--seeds", own, "--expect", "\(count)"] : []
-            return Plan(
+            return NodePlan(
                 name: "n\(index + 1)", port: ports[index], respPort: ports[count + index],
                 httpPort: ports[2 * count + index],
-                words: joining + ["--gossip-preset", "local"] + words)
+                arguments: joining + ["--gossip-preset", "local"] + arguments)
         }
         let cluster = try ProcessCluster(plans)
         do {
@@ -72,7 +72,7 @@ final class ProcessCluster {
         precondition(processes[index]?.exitCode != nil || processes[index] == nil)
         let plan = plans[index]
         processes[index] = try ServerProcess(
-            plan.allWords, environment: plan.environment, log: logPath(index))
+            plan.commandLine, environment: plan.environment, log: logPath(index))
     }
 
     func waitReady(_ indices: [Int]? = nil, within limit: Duration = .seconds(30)) async throws {
@@ -85,9 +85,9 @@ final class ProcessCluster {
 
     func kill9(_ index: Int) { processes[index]?.kill9() }
 
-    func stop(_ index: Int) { processes[index]?.signal(SIGSTOP) }
+    func pause(_ index: Int) { processes[index]?.signal(SIGSTOP) }
 
-    func cont(_ index: Int) { processes[index]?.signal(SIGCONT) }
+    func resume(_ index: Int) { processes[index]?.signal(SIGCONT) }
 
     func restart(_ index: Int) async throws {
         kill9(index)
@@ -111,12 +111,12 @@ final class ProcessCluster {
         try RedisTestClient(port: plans[index].respPort, timeout: timeout)
     }
 
-    /// A client that sends everything to this node.
+    /// Returns the configuration of a client that sends every request to this node.
     func proxy(_ index: Int) -> ClientConfiguration {
         ClientConfiguration(proxy: plans[index].address)
     }
 
-    /// A client that routes by itself.
+    /// The configuration of a client that sends requests directly to the owners.
     var direct: ClientConfiguration { ClientConfiguration(seeds: plans.map(\.address)) }
 
     func http(_ index: Int, _ path: String) throws -> (status: Int, body: String) {

@@ -1,6 +1,6 @@
 import GrepvineTransport
 
-/// A Redis client of the simplest kind: one command, one reply.
+/// A minimal blocking Redis client.
 final class RedisTestClient {
     let socket: TCPSocket
     private var pending: [UInt8] = []
@@ -9,10 +9,10 @@ final class RedisTestClient {
         socket = try TCPSocket(port: port, timeout: timeout, host: host)
     }
 
-    func call(_ words: String...) throws -> RESPValue { try call(words) }
+    func call(_ arguments: String...) throws -> RESPValue { try call(arguments) }
 
-    func call(_ words: [String]) throws -> RESPValue {
-        try socket.write(Self.command(words))
+    func call(_ arguments: [String]) throws -> RESPValue {
+        try socket.write(Self.command(arguments))
         return try reply()
     }
 
@@ -24,7 +24,7 @@ final class RedisTestClient {
             case .reply(let value, let length):
                 pending.removeFirst(length)
                 return value
-            case .invalid(let error): throw HarnessError("not a reply: \(error)")
+            case .invalid(let error): throw HarnessError("invalid reply: \(error)")
             case .needMore:
                 guard let more = try socket.read() else {
                     throw HarnessError("the node closed the connection")
@@ -34,9 +34,9 @@ final class RedisTestClient {
         }
     }
 
-    static func command(_ words: [String]) -> [UInt8] {
-        var bytes = Array("*\(words.count)\r\n".utf8)
-        for word in words {
+    static func command(_ arguments: [String]) -> [UInt8] {
+        var bytes = Array("*\(arguments.count)\r\n".utf8)
+        for word in arguments {
             bytes += Array("$\(word.utf8.count)\r\n".utf8) + Array(word.utf8) + [0x0d, 0x0a]
         }
         return bytes

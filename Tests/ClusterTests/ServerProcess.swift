@@ -1,22 +1,24 @@
 import Foundation
 import Glibc
 
-/// One process of the tool with its output in a file. Ends with the object, whatever happens.
+/// A child process, `grepvine` by default, whose output goes to a file. The process is killed on
+/// deinit.
 final class ServerProcess {
     let pid: pid_t
     private let log: String
     private var status: Int32?
 
-    /// The tool that was built with the tests, unless `GREPVINE_BINARY` names another.
+    /// Path of the `grepvine` binary built with the tests, unless `GREPVINE_BINARY` overrides it.
     static let binary: String = {
         if let path = ProcessInfo.processInfo.environment["GREPVINE_BINARY"] { return path }
         let own = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         return own.deletingLastPathComponent().appendingPathComponent("grepvine").path
     }()
 
-    /// - Parameter environment: besides what this process has, without its `GREPVINE_` variables.
+    /// - Parameter environment: Variables to add to this process's environment, from which the
+    ///   `GREPVINE_` variables are removed first.
     init(
-        _ words: [String], environment: [String: String] = [:], log: String,
+        _ arguments: [String], environment: [String: String] = [:], log: String,
         executable: String = ServerProcess.binary
     ) throws {
         self.log = log
@@ -30,11 +32,11 @@ final class ServerProcess {
         posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
         posix_spawn_file_actions_addopen(&actions, 1, log, O_WRONLY | O_CREAT | O_APPEND, 0o644)
         posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        var arguments = ([executable] + words).map { strdup($0) } + [nil]
+        var argv = ([executable] + arguments).map { strdup($0) } + [nil]
         var pairs = variables.map { strdup("\($0.key)=\($0.value)") } + [nil]
-        defer { for text in arguments + pairs { free(text) } }
+        defer { for text in argv + pairs { free(text) } }
         var pid: pid_t = 0
-        let code = posix_spawn(&pid, executable, &actions, nil, &arguments, &pairs)
+        let code = posix_spawn(&pid, executable, &actions, nil, &argv, &pairs)
         guard code == 0 else {
             throw HarnessError("cannot start \(executable): \(String(cString: strerror(code)))")
         }
@@ -45,7 +47,7 @@ final class ServerProcess {
 
     var logText: String { (try? String(contentsOfFile: log, encoding: .utf8)) ?? "" }
 
-    /// Exit code, or 128 and the signal; nil while it runs.
+    /// The exit code, or 128 plus the signal number; nil while the process runs.
     var exitCode: Int32? {
         if let status { return status }
         var raw: Int32 = 0
@@ -64,25 +66,25 @@ final class ServerProcess {
         status = 128 + SIGKILL
     }
 
-    /// Bytes of memory that the process really uses.
+    /// The resident set size in bytes.
     var residentBytes: Int {
         let text = (try? String(contentsOfFile: "/proc/\(pid)/statm", encoding: .utf8)) ?? ""
         let pages = text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
         return pages * Int(sysconf(Int32(_SC_PAGESIZE)))
     }
 
-    /// Runs to its end and gives exit code and output.
+    /// Runs a command to completion and returns its exit code and output.
     static func run(
-        _ executable: String, _ words: [String], within limit: Duration = .seconds(60)
+        _ executable: String, _ arguments: [String], within limit: Duration = .seconds(60)
     ) async throws -> (code: Int32, output: String) {
         let directory = try TemporaryDirectory()
         let process = try ServerProcess(
-            words, log: directory.path + "/output", executable: executable)
+            arguments, log: directory.path + "/output", executable: executable)
         let code = try await eventually("\(executable) ends", within: limit) { process.exitCode }
         return (code, process.logText)
     }
 
-    /// Where a program is; nil when it is not installed.
+    /// Returns the path of an executable on `PATH`, or nil if it is not installed.
     static func find(_ program: String) -> String? {
         (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":")
             .map { "\($0)/\(program)" }
@@ -90,7 +92,7 @@ final class ServerProcess {
     }
 }
 
-/// A directory that goes with the object.
+/// A temporary directory that is deleted on deinit.
 final class TemporaryDirectory {
     let path: String
 
@@ -104,27 +106,30 @@ final class TemporaryDirectory {
     deinit { try? FileManager.default.removeItem(atPath: path) }
 }
 
-/// Asks until there is an answer, or the time is over.
-func eventually<Answer>(
-    _ what: String, within limit: Duration = .seconds(20), _ answer: () async throws -> Answer?
-) async throws -> Answer {
+/// Polls until the closure returns a value. Throws if `limit` elapses first.
+func eventually<Value>(
+    _ expectation: String, within limit: Duration = .seconds(20), _ poll: () async throws -> Value?
+) async throws -> Value {
     let clock = ContinuousClock()
     let end = clock.now + limit
     var last = ""
     repeat {
         do {
-            if let answer = try await answer() { return answer }
+            if let poll = try await poll() { return poll }
         } catch {
             last = ": \(error)"
         }
         try await Task.sleep(for: .milliseconds(20))
     } while clock.now < end
-    throw HarnessError("not within \(limit): \(what)\(last)")
+    throw HarnessError("not within \(limit): \(expectation)\(last)")
 }
 
-/// The same for a condition.
+/// Polls until `condition` holds. Throws if `limit` elapses first.
 func eventually(
-    _ what: String, within limit: Duration = .seconds(20), _ condition: () async throws -> Bool
+    _ expectation: String, within limit: Duration = .seconds(20),
+    _ condition: () async throws -> Bool
 ) async throws {
-    let _: Bool = try await eventually(what, within: limit) { try await condition() ? true : nil }
+    let _: Bool = try await eventually(expectation, within: limit) {
+        try await condition() ? true : nil
+    }
 }

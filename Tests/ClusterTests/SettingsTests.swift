@@ -4,8 +4,8 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    /// Every setting of `serve`, away from its default, and where each test node gets it from.
-    @Suite("What a running node was told")
+    /// Starts nodes with non-default `serve` settings and checks their values, origins and effects.
+    @Suite("Settings of a running node")
     struct Settings {
         private static let secret = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 
@@ -58,7 +58,7 @@ extension ClusterTests {
         }
 
         @Test(
-            "every setting of serve is read back with its origin, from flag, environment and file")
+            "a node reports every setting with its origin: flag, environment or file")
         func everySetting() async throws {
             let directory = try TemporaryDirectory()
             let ports = try LoopbackPort.free(4)
@@ -66,18 +66,18 @@ extension ClusterTests {
             let node = try Self.start(table, in: directory)
             defer { node.kill9() }
             let address = Address(host: "127.0.0.2", port: ports[0])
-            let settings = try await eventually("the node tells its settings") {
+            let settings = try await eventually("the node reports its settings") {
                 try await withClient(ClientConfiguration(proxy: address)) {
                     try await $0.settings()
                 }
             }
-            let defaults = try await Self.shownByTool()
+            let defaults = try await Self.defaultSettings()
             try #require(settings.map(\.name).sorted() == table.map(\.0).sorted())
             try #require(settings.map(\.name) == defaults.map(\.name))
             for (setting, fallback) in zip(settings, defaults) {
                 let (name, value, source) = try #require(table.first { $0.0 == setting.name })
                 try #require(setting.value == value, "\(name)")
-                // More cores are more nodes, each with settings of its own (`Cores`).
+                // Each extra core is a separate node with its own settings; `Cores` tests that.
                 if !["advertise", "cores"].contains(name) {
                     try #require(value != fallback.value, "\(name)")
                 }
@@ -93,7 +93,7 @@ extension ClusterTests {
             try await Self.checkEffects(ports, directory, node)
         }
 
-        /// What can be seen from outside of the settings above.
+        /// Checks the externally visible effects of the settings in `table`.
         private static func checkEffects(
             _ ports: [UInt16], _ directory: TemporaryDirectory, _ node: ServerProcess
         ) async throws {
@@ -127,16 +127,16 @@ extension ClusterTests {
             try #require(me.address == Address(host: "127.0.0.2", port: ports[0]))
             try #require(me.respPort == ports[1])
             try #require(me.httpPort == ports[2])
-            // Text lines, and events below the default level among them.
+            // The log is in text format and includes events below the default level.
             let log = node.logText
             try #require(!log.contains("{\"time\""))
             try #require(log.contains("cluster-formed"))
-            try checkPatience(ports[1])
+            try checkClientTimeout(ports[1])
             try checkConnections(ports[1])
         }
 
-        /// Half a command is waited for as long as `client.patience` says.
-        private static func checkPatience(_ port: UInt16) throws {
+        /// Checks that the node waits for the rest of a partial command until the client timeout.
+        private static func checkClientTimeout(_ port: UInt16) throws {
             let slow = try TCPSocket(port: port, timeout: .seconds(6), host: 2)
             try slow.write(Array("*2\r\n$4\r\nEC".utf8))
             let clock = ContinuousClock()
@@ -145,7 +145,7 @@ extension ClusterTests {
             try #require(clock.now - started > .milliseconds(1500))
         }
 
-        /// Six connections are served; whoever comes on top is turned away until one goes.
+        /// Checks that the node serves six connections and rejects any more.
         private static func checkConnections(_ port: UInt16) throws {
             var served: [RedisTestClient] = []
             var refused = 0
@@ -157,51 +157,51 @@ extension ClusterTests {
                     refused += 1
                 }
             }
-            // One was open before.
+            // One connection was already open.
             try #require(served.count == 5)
             try #require(refused == 5)
         }
 
-        @Test("a flag beats the environment, the environment the file, the file the default")
+        @Test("flags override the environment, which overrides the file and the defaults")
         func precedence() async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
                 let file = cluster.directory.path + "/node.json"
                 try "{\"zone\": \"file\", \"replicas\": 2, \"host\": {\"label\": \"file\"}}"
                     .write(toFile: file, atomically: true, encoding: .utf8)
-                cluster.plans[0].words += ["--config", file, "--zone", "flag"]
+                cluster.plans[0].arguments += ["--config", file, "--zone", "flag"]
                 cluster.plans[0].environment = [
                     "GREPVINE_ZONE": "environment", "GREPVINE_REPLICAS": "1",
                 ]
                 try cluster.start(0)
                 try await cluster.waitReady()
                 let settings = try await withClient(cluster.proxy(0)) { try await $0.settings() }
-                func told(_ name: String) -> [String] {
+                func valueAndOrigin(_ name: String) -> [String] {
                     settings.filter { $0.name == name }.flatMap { [$0.value, $0.origin] }
                 }
-                try #require(told("zone") == ["flag", "flag --zone"])
-                try #require(told("replicas") == ["1", "environment GREPVINE_REPLICAS"])
-                try #require(told("host.label") == ["file", "file \(file)"])
-                try #require(told("fsync") == ["batch", "default"])
+                try #require(valueAndOrigin("zone") == ["flag", "flag --zone"])
+                try #require(valueAndOrigin("replicas") == ["1", "environment GREPVINE_REPLICAS"])
+                try #require(valueAndOrigin("host.label") == ["file", "file \(file)"])
+                try #require(valueAndOrigin("fsync") == ["batch", "default"])
             }
         }
 
-        @Test("replicas, zones and redirections show in a cluster, and its log is JSON lines")
+        @Test("replica, zone, redirection and JSON log settings take effect in a cluster")
         func inCluster() async throws {
-            let words = ["--replicas", "2", "--resp-mode", "cluster", "--log-format", "json"]
-            try await ProcessCluster.run(words: words, starting: false) { cluster in
+            let arguments = ["--replicas", "2", "--resp-mode", "cluster", "--log-format", "json"]
+            try await ProcessCluster.run(arguments: arguments, starting: false) { cluster in
                 for index in 0..<3 {
-                    cluster.plans[index].words += ["--zone", "z\(index % 2)"]
+                    cluster.plans[index].arguments += ["--zone", "z\(index % 2)"]
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
                 let members = try await withClient(cluster.proxy(0)) { try await $0.members() }
                 try #require(
                     members.sorted { $0.name < $1.name }.map(\.zone) == ["z0", "z1", "z0"])
-                let face = try cluster.redis(0)
-                let ranges = try #require(try face.call("CLUSTER", "SLOTS").elements)
-                // Clients are told of the one node that they are sent to.
+                let redis = try cluster.redis(0)
+                let ranges = try #require(try redis.call("CLUSTER", "SLOTS").elements)
+                // CLUSTER SLOTS lists only the node that clients are redirected to.
                 try #require(ranges.allSatisfy { $0.elements?.count == 2 + 1 })
-                try #require(Self.owners(of: "key", at: face).count == 2)
+                try #require(Self.owners(of: "key", at: redis).count == 2)
                 let slots = ranges.reduce(0) { sum, range in
                     sum + (range.elements?[1].integer ?? 0) - (range.elements?[0].integer ?? 0) + 1
                 }
@@ -218,32 +218,33 @@ extension ClusterTests {
         }
 
         @Test(
-            "nodes of one host label hold no two replicas of a key while another host is free (P1)")
+            "replicas of a key go to different hosts when enough hosts exist (P1)")
         func hostLabels() async throws {
-            try await ProcessCluster.run(words: ["--replicas", "2"], starting: false) { cluster in
+            try await ProcessCluster.run(arguments: ["--replicas", "2"], starting: false) {
+                cluster in
                 for (index, label) in ["left", "left", "right"].enumerated() {
-                    cluster.plans[index].words += ["--host-label", label]
+                    cluster.plans[index].arguments += ["--host-label", label]
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
-                let face = try cluster.redis(0)
+                let redis = try cluster.redis(0)
                 for number in 0..<50 {
-                    let owners = try Self.owners(of: "key\(number)", at: face)
+                    let owners = try Self.owners(of: "key\(number)", at: redis)
                     try #require(owners.count == 2)
                     try #require(owners.contains("n3"), "\(owners)")
                 }
             }
         }
 
-        private static func owners(of key: String, at face: RedisTestClient) throws -> [String] {
-            let explanation = try #require(try face.call("EXPLAIN", key).elements)
+        private static func owners(of key: String, at redis: RedisTestClient) throws -> [String] {
+            let explanation = try #require(try redis.call("EXPLAIN", key).elements)
             return explanation[7].elements?.compactMap(\.text) ?? []
         }
 
         @Test("files are synced unless fsync is off", arguments: ["always", "batch", "off"])
         func fsync(policy: String) async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
-                cluster.plans[0].words += [
+                cluster.plans[0].arguments += [
                     "--data", cluster.directory.path + "/data", "--fsync", policy,
                 ]
                 try cluster.start(0)
@@ -253,33 +254,34 @@ extension ClusterTests {
                     metrics.split(separator: "\n").first { $0.hasPrefix("grepvine_\(name) ") }
                         .flatMap { Int($0.split(separator: " ")[1]) }
                 }
-                // Once before anything is sent, and once when the cluster is formed.
+                // The state file is written before anything is sent, and again when the cluster
+                // forms.
                 try #require((value("state_writes_total") ?? 0) >= 2)
-                // The file, and the directory that names it.
+                // Each write syncs the file and its directory.
                 let syncs = policy == "off" ? 0 : 2 * (value("state_writes_total") ?? 0)
                 try #require(value("state_syncs_total") == syncs)
             }
         }
 
-        @Test("bodies for peers are compressed between zones, or everywhere, or nowhere")
+        @Test("peer traffic is compressed between zones, always or never, as configured")
         func compression() async throws {
             for (mode, zones, isSmaller) in [
                 ("zones", ["a", "b"], true), ("zones", ["a", "a"], false), ("all", ["", ""], true),
                 ("none", ["a", "b"], false),
             ] {
                 try await ProcessCluster.run(
-                    2, words: ["--compression", mode], starting: false
+                    2, arguments: ["--compression", mode], starting: false
                 ) { cluster in
                     for index in 0..<2 {
-                        cluster.plans[index].words += ["--zone", zones[index]]
+                        cluster.plans[index].arguments += ["--zone", zones[index]]
                         try cluster.start(index)
                     }
                     try await cluster.waitReady()
                     let value = String(repeating: "the same again, ", count: 10_000)
-                    let face = try cluster.redis(0)
-                    try #require(try face.call("CONSISTENCY", "ALL") == .ok)
+                    let redis = try cluster.redis(0)
+                    try #require(try redis.call("CONSISTENCY", "ALL") == .ok)
                     for key in 0..<10 {
-                        try #require(try face.call("SET", "k\(key)", value) == .ok)
+                        try #require(try redis.call("SET", "k\(key)", value) == .ok)
                     }
                     for index in 0..<2 {
                         let found = try cluster.redis(index).call("GET", "k7")
@@ -302,42 +304,43 @@ extension ClusterTests {
             }
         }
 
-        /// About a third of the keys have no replica here; following MOVED finds each of them.
+        /// Checks that following MOVED reaches the owner of the keys that this node does not own
+        /// (about a third).
         private static func checkRedirections(_ cluster: ProcessCluster) throws {
-            let face = try cluster.redis(0)
+            let redis = try cluster.redis(0)
             var moved = 0
             for key in 0..<60 {
-                let reply = try face.call("SET", "key\(key)", "v\(key)")
+                let reply = try redis.call("SET", "key\(key)", "v\(key)")
                 if reply == .ok { continue }
-                let words = (reply.text ?? "").split(separator: " ")
-                try #require(words.count == 3 && words[0] == "MOVED", "\(reply)")
-                let slot = try face.call("CLUSTER", "KEYSLOT", "key\(key)").integer
-                try #require(words[1] == "\(slot ?? -1)")
-                let port = try #require(UInt16(words[2].split(separator: ":")[1]))
+                let arguments = (reply.text ?? "").split(separator: " ")
+                try #require(arguments.count == 3 && arguments[0] == "MOVED", "\(reply)")
+                let slot = try redis.call("CLUSTER", "KEYSLOT", "key\(key)").integer
+                try #require(arguments[1] == "\(slot ?? -1)")
+                let port = try #require(UInt16(arguments[2].split(separator: ":")[1]))
                 let owner = try RedisTestClient(port: port)
                 try #require(try owner.call("SET", "key\(key)", "v\(key)") == .ok)
                 moved += 1
             }
             try #require((5...40).contains(moved), "\(moved) of 60")
-            let several = try face.call("MGET", "a", "b", "c")
+            let several = try redis.call("MGET", "a", "b", "c")
             try #require(several.text?.hasPrefix("CROSSSLOT") == true)
         }
 
-        @Test("past max-memory a write is refused as OOM and reads go on (W6)")
+        @Test("above max-memory, writes are rejected with OOM and reads still succeed (W6)")
         func memoryLimit() async throws {
-            try await ProcessCluster.run(1, words: ["--max-memory", "24m"]) { cluster in
-                let face = try cluster.redis(0)
+            try await ProcessCluster.run(1, arguments: ["--max-memory", "24m"]) { cluster in
+                let redis = try cluster.redis(0)
                 let value = String(repeating: "x", count: 100_000)
                 var written = 0
                 var refusal = RESPValue.ok
                 while refusal == .ok, written < 1000 {
-                    refusal = try face.call("SET", "k\(written)", value)
+                    refusal = try redis.call("SET", "k\(written)", value)
                     if refusal == .ok { written += 1 }
                 }
                 try #require(refusal.text?.hasPrefix("OOM") == true, "\(refusal)")
                 try #require((100...250).contains(written), "\(written)")
-                try #require(try face.call("GET", "k0").text == value)
-                try #require(try face.call("DBSIZE").integer == Int64(written))
+                try #require(try redis.call("GET", "k0").text == value)
+                try #require(try redis.call("DBSIZE").integer == Int64(written))
             }
         }
 
@@ -359,7 +362,7 @@ extension ClusterTests {
                 log: directory.path + "/log")
         }
 
-        /// `max.valueSize` is `max-value-size` on a command line.
+        /// Converts a setting's key to its flag name, such as `max.valueSize` to `max-value-size`.
         private static func flag(_ key: String) -> String {
             key.map { $0 == "." ? "-" : $0.isUppercase ? "-" + $0.lowercased() : "\($0)" }
                 .joined()
@@ -369,12 +372,12 @@ extension ClusterTests {
             "GREPVINE_" + flag(key).uppercased().replacingOccurrences(of: "-", with: "_")
         }
 
-        /// The settings of a node that was told nothing.
-        private static func shownByTool() async throws -> [(name: String, value: String)] {
+        /// Returns the default settings, as printed by `grepvine config show`.
+        private static func defaultSettings() async throws -> [(name: String, value: String)] {
             let shown = try await ServerProcess.run(
                 ServerProcess.binary, ["config", "show", "--json"])
             try #require(shown.code == 0)
-            // One setting a line, in the order of the table.
+            // The output has one setting per line, in the order of the settings table.
             return try shown.output.split(separator: "\n").compactMap { line in
                 guard line.contains(":") else { return nil }
                 let text = "{" + line.trimmingCharacters(in: [" ", ","]) + "}"

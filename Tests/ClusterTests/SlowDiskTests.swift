@@ -3,10 +3,10 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    @Suite("Answers that wait for the disk (D1)")
+    @Suite("Replies that wait for fsync (D1)")
     struct SlowDisk {
-        /// Takes the place of the system's function in a node: each sync takes some time, and none
-        /// succeeds once a certain file is there.
+        /// C source of a preloaded `fdatasync` that sleeps on every call and fails once the file
+        /// `SYNC_FAILS` exists.
         private static let library = """
             #include <errno.h>
             #include <stdlib.h>
@@ -31,12 +31,13 @@ extension ClusterTests {
         }
 
         @Test(
-            "they come in order, and none comes after a sync that failed", arguments: [0, 2_000])
-        func answers(microseconds: Int) async throws {
+            "replies arrive in order, and no write is acknowledged after a failed fsync",
+            arguments: [0, 2_000])
+        func replies(microseconds: Int) async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
                 let directory = cluster.directory.path
                 let failure = directory + "/fails"
-                cluster.plans[0].words += ["--data", directory + "/data", "--fsync", "always"]
+                cluster.plans[0].arguments += ["--data", directory + "/data", "--fsync", "always"]
                 cluster.plans[0].environment = [
                     "LD_PRELOAD": try await Self.build(in: directory),
                     "SYNC_MICROSECONDS": "\(microseconds)", "SYNC_FAILS": failure,
@@ -63,10 +64,10 @@ extension ClusterTests {
                     try client.socket.write(RedisTestClient.command(["SET", "late", "value"]))
                 }
                 for client in clients {
-                    let answer = try? client.reply()
-                    #expect(answer != .ok, "acknowledged what is not on the disk")
+                    let reply = try? client.reply()
+                    #expect(reply != .ok, "a write was acknowledged without being durable")
                 }
-                try await eventually("the node ends") { cluster.processes[0]?.exitCode != nil }
+                try await eventually("the node exits") { cluster.processes[0]?.exitCode != nil }
                 #expect(cluster.log(0).contains("\"event\":\"disk-failed\""))
 
                 try FileManager.default.removeItem(atPath: failure)

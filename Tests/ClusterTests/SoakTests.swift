@@ -4,10 +4,10 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    /// Short forms of what `bench/replication/kpi.py` does for half an hour.
-    @Suite("Clusters that run for a while")
+    /// Short versions of the half-hour runs in `bench/replication/kpi.py`.
+    @Suite("Soak tests")
     struct Soak {
-        /// Every sample by its name and labels.
+        /// Returns a node's metric samples, keyed by name and labels.
         private static func metrics(
             _ cluster: ProcessCluster, _ index: Int
         ) throws -> [String: String] {
@@ -20,7 +20,8 @@ extension ClusterTests {
             return samples
         }
 
-        /// What has no reason to move while nothing happens. Comparing goes on and finds nothing.
+        /// Prefixes of metrics that must not change in an idle cluster, where anti-entropy runs but
+        /// finds no differences.
         private static let quiet = [
             "topology_epoch", "repairs_total", "repair_exchanges", "repair_differences",
             "read_repairs", "hints", "hint_bytes", "write_timestamp_retries", "recovering",
@@ -47,26 +48,27 @@ extension ClusterTests {
             try (0..<3).map { try cluster.process($0).residentBytes }
         }
 
-        /// A twentieth, and two megabytes for what so small a process has besides.
+        /// Returns whether each node's memory grew by less than 5% plus 2 MiB of slack for a small
+        /// process.
         private static func isFlat(_ before: [Int], _ after: [Int]) -> Bool {
             zip(before, after).allSatisfy { before, after in
                 after < before + before / 20 + 2 << 20
             }
         }
 
-        private static func write(_ face: RedisTestClient, _ round: Int) throws {
+        private static func write(_ redis: RedisTestClient, _ round: Int) throws {
             let keys = 0..<200
-            try face.socket.write(
+            try redis.socket.write(
                 keys.flatMap {
                     RedisTestClient.command(["SET", "k:\(round % 10 * 200 + $0)", "v\(round)"])
                 })
-            for _ in keys { _ = try face.reply() }
+            for _ in keys { _ = try redis.reply() }
         }
 
-        /// Nothing is under way any more: no copy, no comparison that found something, no index.
-        private static func settle(_ cluster: ProcessCluster) async throws {
+        /// Waits until no recovery, repair, indexing or hint is pending.
+        private static func waitUntilIdle(_ cluster: ProcessCluster) async throws {
             for index in 0..<3 {
-                try await eventually("n\(index + 1) comes to rest") {
+                try await eventually("n\(index + 1) is idle") {
                     let metrics = try Self.metrics(cluster, index)
                     return [
                         "repair_running", "repair_differing_partitions", "sync_pulls",
@@ -83,20 +85,20 @@ extension ClusterTests {
             try #require(tool.code == 0, "\(tool.output)")
         }
 
-        @Test("while nothing happens no counter of repair moves and memory stays")
+        @Test("in an idle cluster, repair counters do not change and memory stays flat")
         func idle() async throws {
-            // A pace of probes that forgives a machine with other things to do.
-            let words = ["--enable-chaos", "--repair-interval", "1s", "--gossip-preset", "lan"]
-            try await ProcessCluster.run(words: words) { cluster in
-                let face = try cluster.redis(0)
-                for round in 0..<10 { try Self.write(face, round) }
+            // The LAN preset's probe timing tolerates a busy test machine.
+            let arguments = ["--enable-chaos", "--repair-interval", "1s", "--gossip-preset", "lan"]
+            try await ProcessCluster.run(arguments: arguments) { cluster in
+                let redis = try cluster.redis(0)
+                for round in 0..<10 { try Self.write(redis, round) }
                 try await Self.sync(cluster)
-                try await Self.settle(cluster)
+                try await Self.waitUntilIdle(cluster)
                 let counters = try Self.quietCounters(cluster)
                 let identities = try await Self.identities(cluster)
                 let memory = try Self.memory(cluster)
                 try #require(counters.count > 60)
-                // The time is what is tested.
+                // The sleep is deliberate: the test is that nothing changes over time.
                 try await Task.sleep(for: .seconds(10))
                 #expect(try Self.quietCounters(cluster) == counters)
                 #expect(try await Self.identities(cluster) == identities)
@@ -106,43 +108,44 @@ extension ClusterTests {
             }
         }
 
-        @Test("under writes, losses, cuts and pauses memory stays, and afterwards nothing is left")
+        @Test("memory stays flat under writes and faults, and replicas converge afterwards")
         func loaded() async throws {
-            let words = ["--enable-chaos", "--repair-interval", "1s"]
-            try await ProcessCluster.run(words: words) { cluster in
-                let face = try cluster.redis(0)
+            let arguments = ["--enable-chaos", "--repair-interval", "1s"]
+            try await ProcessCluster.run(arguments: arguments) { cluster in
+                let redis = try cluster.redis(0)
                 var round = 0
                 func writing(_ time: Duration) throws {
                     let end = ContinuousClock.now + time
                     while ContinuousClock.now < end {
-                        try Self.write(face, round)
+                        try Self.write(redis, round)
                         round += 1
-                        // A pace, nothing is waited for.
+                        // The sleep limits the write rate; it does not wait for a condition.
                         usleep(20_000)
                     }
                 }
                 func cycles(_ count: Int) async throws -> [Int] {
                     for _ in 0..<count {
-                        try await Self.disturb(cluster, writing)
+                        try await Self.injectFaults(cluster, writing)
                     }
                     try await Self.sync(cluster)
                     return try Self.memory(cluster)
                 }
                 var before = try await cycles(2)
                 var after = try await cycles(3)
-                // On a busy machine one cycle may need more at once than any before. What leaks
-                // goes on.
+                // On a busy machine a cycle may reach a new peak, so retry. A real leak keeps
+                // growing.
                 for _ in 0..<3 where !Self.isFlat(before, after) {
                     before = after
                     after = try await cycles(3)
                 }
                 #expect(Self.isFlat(before, after), "\(before) → \(after) bytes")
-                try await Self.checkRest(cluster)
+                try await Self.checkConverged(cluster)
             }
         }
 
-        /// Loss on every way, then a node that hears nothing, then one that stands still.
-        private static func disturb(
+        /// Injects packet loss on every link, then blocks one node's incoming traffic, then pauses
+        /// that node.
+        private static func injectFaults(
             _ cluster: ProcessCluster, _ writing: (Duration) throws -> Void
         ) async throws {
             var losses = LinkFaults()
@@ -161,24 +164,24 @@ extension ClusterTests {
                 try await $0.chaos(.set(cut, peer: nil, .incoming, duration: .milliseconds(700)))
             }
             try writing(.milliseconds(800))
-            cluster.stop(2)
-            defer { cluster.cont(2) }
+            cluster.pause(2)
+            defer { cluster.resume(2) }
             try writing(.milliseconds(500))
         }
 
-        /// Nothing waits, and all owners hold the same.
-        private static func checkRest(_ cluster: ProcessCluster) async throws {
+        /// Checks that no work is pending and that all replicas hold the same values.
+        private static func checkConverged(_ cluster: ProcessCluster) async throws {
             for index in 0..<3 {
-                try await eventually("nothing waits on n\(index + 1)") {
+                try await eventually("nothing is pending on n\(index + 1)") {
                     let metrics = try Self.metrics(cluster, index)
                     return ["hints", "pending_writes", "pending_reads", "chaos_held_bytes"]
                         .allSatisfy { metrics[$0] == "0" }
                 }
             }
             let copies = try (0..<3).map { index in
-                let face = try cluster.redis(index)
-                try #require(try face.call("CONSISTENCY", "ONE") == .ok)
-                return try face.call(["MGET"] + (0..<2000).map { "k:\($0)" })
+                let redis = try cluster.redis(index)
+                try #require(try redis.call("CONSISTENCY", "ONE") == .ok)
+                return try redis.call(["MGET"] + (0..<2000).map { "k:\($0)" })
             }
             #expect(copies[0] == copies[1] && copies[1] == copies[2])
             #expect(copies[0].elements?.contains(.null) == false)

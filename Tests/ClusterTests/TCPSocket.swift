@@ -1,22 +1,22 @@
 import Glibc
 
-/// What went wrong in the harness, in words.
+/// A failure of the test harness, with a description.
 struct HarnessError: Error, CustomStringConvertible {
     let description: String
 
     init(_ description: String) { self.description = description }
 }
 
-/// A blocking connection to a port of this machine, each step bounded in time.
+/// A blocking loopback TCP connection with a timeout on each operation.
 final class TCPSocket {
     private(set) var descriptor: Int32
 
-    /// - Parameter host: the last number of 127.0.0.1, …
+    /// - Parameter host: The last octet of the address 127.0.0.x.
     init(
         port: UInt16, timeout: Duration = .seconds(5), host: UInt32 = 1,
         receiveBuffer: Int32? = nil
     ) throws {
-        // Nodes that are started later must not inherit it.
+        // Node processes started later must not inherit the socket.
         let kind = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
         descriptor = socket(AF_INET, kind, 0)
         guard descriptor >= 0 else { throw HarnessError("socket: errno \(errno)") }
@@ -43,7 +43,7 @@ final class TCPSocket {
 
     deinit { close() }
 
-    /// How long each following read or write may take.
+    /// Sets the timeout of subsequent reads and writes.
     func wait(atMost timeout: Duration) {
         let (seconds, attoseconds) = timeout.components
         var time = timeval(tv_sec: Int(seconds), tv_usec: Int(attoseconds / 1_000_000_000_000))
@@ -66,7 +66,8 @@ final class TCPSocket {
         }
     }
 
-    /// Nil once the other side has closed or reset; throws when nothing comes in time.
+    /// Returns the next bytes, or nil once the peer has closed or reset the connection. Throws on
+    /// timeout.
     func read(atMost limit: Int = 64 << 10) throws -> [UInt8]? {
         var chunk = [UInt8](repeating: 0, count: limit)
         let count = recv(descriptor, &chunk, limit, 0)
@@ -75,7 +76,7 @@ final class TCPSocket {
         throw HarnessError("read: \(String(cString: strerror(errno)))")
     }
 
-    /// Everything until the other side closes.
+    /// Reads until the peer closes the connection.
     func readToEnd() throws -> [UInt8] {
         var bytes: [UInt8] = []
         while let more = try read() { bytes += more }
@@ -88,7 +89,7 @@ final class TCPSocket {
     }
 }
 
-/// Ports that nobody listens on, below the range that the system gives to outgoing connections.
+/// Finds unused loopback ports below the system's ephemeral port range.
 enum LoopbackPort {
     static func address(_ port: UInt16, host: UInt32 = 1) -> sockaddr_in {
         var address = sockaddr_in()
@@ -98,7 +99,7 @@ enum LoopbackPort {
         return address
     }
 
-    /// So many different ports, each free for TCP and UDP.
+    /// Returns `count` distinct ports that are free for both TCP and UDP.
     static func free(_ count: Int) throws -> [UInt16] {
         var found: Set<UInt16> = []
         for _ in 0..<10_000 where found.count < count {
@@ -109,14 +110,16 @@ enum LoopbackPort {
         return Array(found)
     }
 
-    /// So many ports that follow one another.
-    static func row(of count: Int) throws -> [UInt16] {
+    /// Returns `count` consecutive free ports.
+    static func consecutive(of count: Int) throws -> [UInt16] {
         for _ in 0..<10_000 {
             let first = UInt16.random(in: 20_000..<32_000)
-            let row = (first..<first + UInt16(count)).map(\.self)
-            if row.allSatisfy({ isFree($0, SOCK_STREAM) && isFree($0, SOCK_DGRAM) }) { return row }
+            let consecutive = (first..<first + UInt16(count)).map(\.self)
+            if consecutive.allSatisfy({ isFree($0, SOCK_STREAM) && isFree($0, SOCK_DGRAM) }) {
+                return consecutive
+            }
         }
-        throw HarnessError("no \(count) free ports in a row")
+        throw HarnessError("cannot find \(count) consecutive free ports")
     }
 
     private static func isFree(_ port: UInt16, _ kind: __socket_type) -> Bool {
@@ -131,7 +134,7 @@ enum LoopbackPort {
     }
 }
 
-/// One datagram to a port of this machine.
+/// Sends single UDP datagrams to loopback ports.
 enum Datagram {
     static func send(_ bytes: [UInt8], to port: UInt16) {
         let descriptor = socket(AF_INET, Int32(SOCK_DGRAM.rawValue), 0)

@@ -3,9 +3,9 @@ import Testing
 
 @testable import grepvine
 
-@Suite("Measuring")
+@Suite("The bench command")
 struct BenchTests {
-    @Test("every percentile is right to one per cent over eight decades")
+    @Test("histogram percentiles are accurate to 1% over eight orders of magnitude")
     func histogram() {
         var generator = SeededGenerator(seed: 7)
         var histogram = LatencyHistogram()
@@ -35,7 +35,7 @@ struct BenchTests {
         #expect(histogram.quantile(0.5) == 0)
     }
 
-    @Test("keys are sixteen digits, all different, and draws cover them evenly")
+    @Test("benchmark keys are distinct hex strings and are drawn uniformly")
     func keys() {
         #expect(Set((0..<50_000).map(BenchKey.key)).count == 50_000)
         #expect(BenchKey.key(3).bytes.allSatisfy { "0123456789abcdef".utf8.contains($0) })
@@ -48,7 +48,7 @@ struct BenchTests {
         #expect(each.remaining == 0)
     }
 
-    @Test("a batch is the commands that a Redis client would send")
+    @Test("a batch encodes the commands that a Redis client would send")
     func batch() {
         var keys = KeySequence.each(of: 2)
         let batch = CommandBatch(.set, capacity: 4, valueSize: 20)
@@ -69,7 +69,7 @@ struct BenchTests {
     }
 
     @Test(
-        "replies are told apart",
+        "the reply scanner classifies RESP replies",
         arguments: [
             ("$3\r\nabc\r\n+OK", .expected(9)), ("$3\r\nabc\r", .incomplete),
             ("$3\r\nabcd\r\n", .malformed),
@@ -85,9 +85,9 @@ struct BenchTests {
         #expect(reply == expected)
     }
 
-    @Test("a server is measured, and an honest one has no errors")
+    @Test("benchmarking a correct server reports no errors")
     func measures() async throws {
-        let server = try TinyRedis()
+        let server = try FakeRedisServer()
         defer { server.stop() }
         let run = await bench(server, ["--test", "get", "--pipeline", "16"])
         #expect(run.code == .success, "\(run.errors)")
@@ -96,35 +96,36 @@ struct BenchTests {
         #expect(rows.allSatisfy { $0.suffix(3) == ["0", "0", "0"] && $0[2] != "0" })
     }
 
-    @Test("several servers take turns and are compared with the first")
+    @Test("several servers are measured in turn and compared with the first")
     func compares() async throws {
-        let servers = try (0..<2).map { _ in try TinyRedis() }
+        let servers = try (0..<2).map { _ in try FakeRedisServer() }
         defer { for server in servers { server.stop() } }
         let addresses = servers.map { "127.0.0.1:\($0.port)" }
-        let words = [
+        let argv = [
             "bench", "--resp", addresses.joined(separator: ","), "--clients", "3", "--keys", "200",
             "--seconds", "1", "--rounds", "1", "--test", "get",
         ]
-        let run = await ToolRun(words)
+        let run = await ToolRun(argv)
         #expect(run.code == .success, "\(run.errors)")
         let rows = run.output.split(separator: "\n").dropFirst().map { $0.split(separator: " ") }
         #expect(rows.map { String($0[0]) } == addresses)
         #expect(rows.map { $0[2] } == ["get", "get"])
         #expect(rows[0][1] == "1.00")
         #expect(rows[1][1].contains(".") && rows[1][1] != "0.00")
-        let refused = await ToolRun(words + ["--server-pid", "1"])
+        let refused = await ToolRun(argv + ["--server-pid", "1"])
         #expect(refused.code == .failure)
         #expect(refused.errors.contains("1 processes, but --resp lists 2 servers"))
     }
 
     @Test(
-        "a server that lies is found out, in every reply that was looked at",
+        "the load generator counts misses, errors and wrong values from a faulty server",
         arguments: [
-            (nil, []), (TinyRedis.Lie.forgets, [200, 0, 0]), (.refusesReads, [0, 200, 0]),
-            (.swaps, [0, 0, 50]),
-        ] as [(TinyRedis.Lie?, [Int])])
-    func findsLies(_ lie: TinyRedis.Lie?, expected: [Int]) throws {
-        let server = try TinyRedis(lie)
+            (nil, []), (FakeRedisServer.Fault.missingValues, [200, 0, 0]),
+            (.readErrors, [0, 200, 0]),
+            (.wrongValues, [0, 0, 50]),
+        ] as [(FakeRedisServer.Fault?, [Int])])
+    func detectsFaults(_ fault: FakeRedisServer.Fault?, expected: [Int]) throws {
+        let server = try FakeRedisServer(fault)
         defer { server.stop() }
         let generator = try connected(to: server)
         var keys = KeySequence.each(of: 200)
@@ -137,12 +138,12 @@ struct BenchTests {
             LoadGenerator.RoundOptions(operation: .get, pipeline: 4, valueSize: 64), keys: &keys)
         #expect(read.operations == 200)
         #expect(
-            [read.misses, read.errors, read.wrongValues] == (lie == nil ? [0, 0, 0] : expected))
+            [read.misses, read.errors, read.wrongValues] == (fault == nil ? [0, 0, 0] : expected))
     }
 
-    @Test("with a rate, as many operations are offered as were asked for, and no more")
+    @Test("an open-loop run does not exceed the requested rate")
     func openLoop() throws {
-        let server = try TinyRedis(.forgets)
+        let server = try FakeRedisServer(.missingValues)
         defer { server.stop() }
         var keys = KeySequence.uniform(over: 10, seed: 1)
         let round = try connected(to: server).run(
@@ -154,26 +155,26 @@ struct BenchTests {
         #expect(round.operations >= 100)
     }
 
-    @Test("a server that is not there is unreachable")
+    @Test("benchmarking a stopped server exits as unreachable")
     func unreachable() async throws {
-        let server = try TinyRedis()
+        let server = try FakeRedisServer()
         server.stop()
         let run = await bench(server, [])
         #expect(run.code == .unreachable)
         #expect(run.output == "")
     }
 
-    private func connected(to server: TinyRedis) throws -> LoadGenerator {
+    private func connected(to server: FakeRedisServer) throws -> LoadGenerator {
         try .connected(
             to: Address(host: "127.0.0.1", port: server.port), connections: 3,
             timeout: .seconds(20))
     }
 
-    private func bench(_ server: TinyRedis, _ words: [String]) async -> ToolRun {
+    private func bench(_ server: FakeRedisServer, _ argv: [String]) async -> ToolRun {
         await ToolRun(
             [
                 "bench", "--resp", "127.0.0.1:\(server.port)", "--clients", "3", "--keys", "200",
                 "--seconds", "1", "--rounds", "1",
-            ] + words)
+            ] + argv)
     }
 }

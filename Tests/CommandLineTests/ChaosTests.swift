@@ -3,7 +3,7 @@ import Testing
 
 @testable import grepvine
 
-@Suite("Faults on the command line")
+@Suite("The chaos command")
 struct ChaosTests {
     private static let report: ChaosReport = {
         var report = ChaosReport()
@@ -24,7 +24,7 @@ struct ChaosTests {
         return report
     }()
 
-    @Test("a table names peer, direction, faults and the time that is left")
+    @Test("the table shows each rule's peer, direction, faults and remaining time")
     func table() {
         #expect(
             ChaosFormatter.table(Self.report) == """
@@ -37,7 +37,7 @@ struct ChaosTests {
         #expect(ChaosFormatter.table(ChaosReport()).hasPrefix("no faults\n"))
     }
 
-    @Test("JSON says the same")
+    @Test("the JSON output has the same rules and counters as the table")
     func json() {
         #expect(
             ChaosFormatter.json(Self.report)
@@ -51,18 +51,18 @@ struct ChaosTests {
     }
 
     @Test(
-        "chances are numbers with a percent sign, up to certainty",
+        "a probability is a percentage from 0% to 100%",
         arguments: [
             ("10%", 100_000), ("0.5%", 5_000), ("0%", 0), ("100%", 1_000_000),
             ("0.0001%", 1), ("10", nil), ("101%", nil), ("-1%", nil), ("x%", nil), ("%", nil),
             ("1e1%", nil),
         ] as [(String, UInt32?)])
-    func chance(text: String, millionths: UInt32?) {
+    func probability(text: String, millionths: UInt32?) {
         #expect(PercentFormat.parse(text)?.millionths == millionths)
     }
 
     @Test(
-        "what makes no sense is refused before any node is asked",
+        "invalid arguments are rejected before any node is contacted",
         arguments: [
             (["set"], "no fault given; use --drop, --delay, --jitter or --duplicate"),
             (["set", "--drop", "0%"], "no fault given"),
@@ -78,8 +78,8 @@ struct ChaosTests {
                 "`chaos` requires a subcommand: chaos set, chaos partition, chaos show, chaos heal"
             ),
         ])
-    func refusals(_ words: [String], message: String) async {
-        let run = await ToolRun(["chaos"] + words)
+    func invalidArguments(_ argv: [String], message: String) async {
+        let run = await ToolRun(["chaos"] + argv)
         #expect(run.code == .failure)
         #expect(run.errors.contains(message), "\(run.errors)")
     }

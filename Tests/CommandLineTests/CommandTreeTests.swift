@@ -5,32 +5,32 @@ import Testing
 @Suite("Commands")
 struct CommandTreeTests {
     @Test(
-        "every command has help with examples, and all of its flags are a flag away",
+        "every command's help has examples, and --help-all lists all its flags",
         arguments: Command.all.map(\.name))
     func help(_ name: String) async throws {
-        let words = name.split(separator: " ").map(String.init)
-        let short = await ToolRun(words + ["--help"])
-        let whole = await ToolRun(words + ["--help-all"], variables: ["GREPVINE_PORT": "wrong"])
+        let argv = name.split(separator: " ").map(String.init)
+        let short = await ToolRun(argv + ["--help"])
+        let full = await ToolRun(argv + ["--help-all"], variables: ["GREPVINE_PORT": "wrong"])
         let command = try #require(Command.all.first { $0.name == name })
-        for run in [short, whole] {
+        for run in [short, full] {
             #expect(run.code == .success)
             #expect(run.errors == "")
             #expect(run.output.contains("Examples:\n  grepvine \(name)"))
             #expect(run.output.split(separator: "\n").allSatisfy { $0.count <= 110 })
         }
-        for setting in command.settings { #expect(whole.output.contains("--\(setting.flag)")) }
+        for setting in command.settings { #expect(full.output.contains("--\(setting.flag)")) }
         let isShort = !command.commonFlags.isEmpty
         #expect(short.output.contains("more flags: grepvine \(name) --help-all") == isShort)
         #expect(isShort || command.settings.count <= 16, "too many flags for a short help")
-        #expect(await ToolRun(["help"] + words).output == short.output)
+        #expect(await ToolRun(["help"] + argv).output == short.output)
     }
 
-    @Test("every example and every common flag is understood", arguments: Command.all)
+    @Test("every example parses and every common flag exists", arguments: Command.all)
     func examples(_ command: Command) throws {
         #expect(!command.examples.isEmpty)
         for example in command.examples {
-            let words = Self.words(of: example.line)
-            let (found, rest) = try CommandLineTool.find(words)
+            let argv = Self.argv(of: example.line)
+            let (found, rest) = try CommandLineTool.find(argv)
             #expect(found.name == command.name, "\(example.line)")
             var parser = ArgumentParser(found, rest, over: ResolvedSettings(found.settings))
             try parser.parse()
@@ -40,23 +40,24 @@ struct CommandTreeTests {
         #expect(flags.isSuperset(of: command.commonFlags))
     }
 
-    /// As a shell splits them, up to where the output goes; there are only single quotes.
-    private static func words(of line: String) -> [RawArgument] {
-        var words: [String] = []
+    /// Splits `line` as a shell would, up to the first redirection or pipe. Only single quotes are
+    /// supported.
+    private static func argv(of line: String) -> [RawArgument] {
+        var argv: [String] = []
         let command = line.prefix { $0 != ">" && $0 != "|" }
         for (index, part) in command.split(separator: "'", omittingEmptySubsequences: false)
             .enumerated()
         {
             if index.isMultiple(of: 2) {
-                words += part.split(separator: " ").map(String.init)
+                argv += part.split(separator: " ").map(String.init)
             } else {
-                words.append(String(part))
+                argv.append(String(part))
             }
         }
-        return words.map { RawArgument($0) }
+        return argv.map { RawArgument($0) }
     }
 
-    @Test("what other tools call a thing leads to what it is called here")
+    @Test("a command name from another tool suggests the grepvine equivalent")
     func synonyms() async {
         let names = Set(Command.all.map(\.name))
         for (word, name) in Command.synonyms {
@@ -69,8 +70,8 @@ struct CommandTreeTests {
         #expect(await ToolRun(["chaos", "--help"]).output.contains("chaos partition"))
     }
 
-    @Test("every setting is taken by a command that exists")
-    func settingsHaveTakers() {
+    @Test("every setting belongs to an existing command")
+    func settingsBelongToCommands() {
         let names = Set(Command.all.map(\.name))
         for setting in Setting.all {
             #expect(!setting.commands.isEmpty)
@@ -79,20 +80,20 @@ struct CommandTreeTests {
     }
 
     @Test(
-        "a word that is no command is refused with the nearest that is",
+        "an unknown command is rejected with the closest match",
         arguments: [
             ("confg show", "unknown command `confg`; see `grepvine help`"),
             ("verison", "unknown command `verison`; did you mean `grepvine version`?"),
             ("config", "`config` requires a subcommand: config show"),
         ])
-    func unknownCommand(words: String, message: String) async {
-        let run = await ToolRun(words.split(separator: " ").map(String.init))
+    func unknownCommand(argv: String, message: String) async {
+        let run = await ToolRun(argv.split(separator: " ").map(String.init))
         #expect(run.code == .failure)
         #expect(run.output == "")
         #expect(run.errors == "grepvine: \(message)\n")
     }
 
-    @Test("no words at all show the overview, as a mistake; asking for it is none")
+    @Test("the overview is printed with a failure code without arguments, and with 0 for --help")
     func overview() async {
         let bare = await ToolRun([])
         #expect(bare.code == .failure)
@@ -102,7 +103,7 @@ struct CommandTreeTests {
         #expect(asked.output == bare.output)
     }
 
-    @Test("version is data: plain or JSON")
+    @Test("the version command prints plain text or JSON")
     func version() async {
         #expect(await ToolRun(["version"]).output == "grepvine \(ToolVersion.number)\n")
         #expect(

@@ -3,15 +3,15 @@ import Testing
 
 @testable import grepvine
 
-@Suite("What shells and man are told")
+@Suite("Shell completion and the man page")
 struct CompletionTests {
     private static func find(_ program: String) -> String? {
         ["/bin", "/usr/bin", "/usr/local/bin"].map { "\($0)/\(program)" }
             .first { FileManager.default.isExecutableFile(atPath: $0) }
     }
 
-    /// The words that bash offers for the last of these.
-    private static func offered(_ words: [String]) throws -> [String] {
+    /// Returns bash's completions for the last of `words`.
+    private static func completions(_ words: [String]) throws -> [String] {
         let folder = try TemporaryFolder()
         let script = folder.url.appending(path: "script")
         let line = words.map(Completion.quoted).joined(separator: " ")
@@ -21,15 +21,17 @@ struct CompletionTests {
             printf '%s\\n' "${COMPREPLY[@]}"
             """
         try Data(call.utf8).write(to: script)
-        let run = try ToolStream(try #require(find("bash")), [script.path], in: folder.url)
-        var offered: [String] = []
-        while let line = try run.line() { offered.append(String(decoding: line, as: UTF8.self)) }
-        #expect(run.end() == 0)
-        return offered
+        let run = try ChildProcessStream(try #require(find("bash")), [script.path], in: folder.url)
+        var completions: [String] = []
+        while let line = try run.line() {
+            completions.append(String(decoding: line, as: UTF8.self))
+        }
+        #expect(run.waitForExit() == 0)
+        return completions
     }
 
     @Test(
-        "bash completes commands, flags and the words that flags take",
+        "bash completes commands, flags and flag values",
         .enabled(if: find("bash") != nil),
         arguments: [
             ("grepvine me", "members"), ("grepvine keyring ge", "generate"),
@@ -39,10 +41,12 @@ struct CompletionTests {
             ("grepvine set --typ", "--type"),
         ])
     func bash(_ line: String, _ word: String) throws {
-        #expect(try Self.offered(line.split(separator: " ").map(String.init)) == [word])
+        #expect(try Self.completions(line.split(separator: " ").map(String.init)) == [word])
     }
 
-    @Test("shells read their scripts without complaint", arguments: ["bash", "zsh", "fish"])
+    @Test(
+        "each shell's completion script covers all commands and has valid syntax",
+        arguments: ["bash", "zsh", "fish"])
     func syntax(_ shell: String) async throws {
         let run = await ToolRun(["completion", shell])
         #expect(run.code == .success)
@@ -53,10 +57,11 @@ struct CompletionTests {
         guard let program = Self.find(shell) else { return }
         let folder = try TemporaryFolder()
         try Data(run.bytes).write(to: folder.url.appending(path: "script"))
-        #expect(try ToolStream(program, ["-n", "script"], in: folder.url).end() == 0)
+        #expect(
+            try ChildProcessStream(program, ["-n", "script"], in: folder.url).waitForExit() == 0)
     }
 
-    @Test("the manual page names every command and flag, and its lines begin with no stray macro")
+    @Test("the man page lists every command and flag and contains no stray macros")
     func manual() async {
         let page = await ToolRun(["man"]).output
         let macros: Set = [".TH", ".SH", ".SS", ".TP", ".PP", ".B", ".I"]
@@ -70,7 +75,7 @@ struct CompletionTests {
         }
     }
 
-    @Test("another shell is refused with those that there are")
+    @Test("an unsupported shell is rejected with the list of supported shells")
     func otherShell() async {
         let run = await ToolRun(["completion", "tcsh"])
         #expect(run.code == .failure)

@@ -2,10 +2,10 @@ import Testing
 
 @testable import grepvine
 
-@Suite("Variables of the environment")
+@Suite("Environment variables")
 struct EnvironmentTests {
     @Test(
-        "what Kubernetes says of services whose names begin with grepvine is no setting",
+        "Kubernetes service variables that begin with GREPVINE are ignored",
         arguments: ["config show", "serve --help", "grep --help", "get --help"])
     func kubernetes(_ command: String) async {
         var variables: [String: String] = [:]
@@ -33,7 +33,7 @@ struct EnvironmentTests {
         #expect(!run.output.contains("environment GREPVINE_RESP_PORT"))
     }
 
-    @Test("an empty variable says nothing, as those do that a template leaves open")
+    @Test("an empty variable is treated as unset")
     func empty() async {
         var variables = ["GREPVINE_VERSION": "1.2"]
         for name in Setting.all.compactMap(\.environmentName) { variables[name] = "" }
@@ -42,7 +42,7 @@ struct EnvironmentTests {
         #expect(!run.output.contains("environment GREPVINE_"))
     }
 
-    @Test("no setting's own variable is taken for one of Kubernetes'")
+    @Test("no setting's variable is mistaken for a Kubernetes service variable")
     func ownNames() {
         for name in Setting.all.compactMap(\.environmentName) {
             #expect(!EnvironmentSource.isKubernetesServiceVariable(name, "7946"), "\(name)")

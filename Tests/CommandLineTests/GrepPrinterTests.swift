@@ -5,8 +5,9 @@ import Testing
 
 @testable import grepvine
 
-/// ripgrep itself says what is right: the same documents as files, the same flags, equal bytes.
-@Suite("grep looks like ripgrep", .enabled(if: Ripgrep.isInstalled))
+/// Uses ripgrep as the oracle: with the same documents as files and the same flags, the output must
+/// be identical.
+@Suite("grep output matches ripgrep's", .enabled(if: Ripgrep.isInstalled))
 struct GrepPrinterTests {
     static let documents: [(key: String, text: [UInt8])] = [
         ("a.txt", Array("alpha foo\nbeta\ngamma foo foo\nx\ny\nz\nlast Foo and food\n".utf8)),
@@ -32,18 +33,18 @@ struct GrepPrinterTests {
         "-x -F foo", "-vx beta", "-S -e Foo -e beta",
     ]
 
-    static let shapes = [
+    static let layoutFlags = [
         "", "--heading", "--heading -n", "--color always", "--color always --heading -n",
         "--color=always --no-heading -n",
     ]
 
-    static let cases = plain.flatMap { flags in shapes.map { "\($0) \(flags)".trimmed } }
+    static let cases = plain.flatMap { flags in layoutFlags.map { "\($0) \(flags)".trimmed } }
 
-    @Test("the output is ripgrep's, byte for byte", arguments: cases)
+    @Test("the output matches ripgrep's byte for byte", arguments: cases)
     func equalBytes(_ flags: String) throws {
-        let words = flags.split(separator: " ").map(String.init)
-        let ours = try Self.ours(words)
-        let theirs = try Ripgrep.run(words, over: Self.documents)
+        let argv = flags.split(separator: " ").map(String.init)
+        let ours = try Self.ours(argv)
+        let theirs = try Ripgrep.run(argv, over: Self.documents)
         #expect(ours.code.rawValue == theirs.code)
         #expect(
             String(decoding: ours.bytes, as: UTF8.self).debugDescription
@@ -52,16 +53,16 @@ struct GrepPrinterTests {
     }
 
     @Test(
-        "JSON Lines are ripgrep's but for times and what only a cluster knows",
+        "JSON Lines output matches ripgrep's except for timings and cluster-only fields",
         arguments: ["--json foo", "--json -C1 foo", "--json -v foo", "--json -io foo"])
     func equalJSON(_ flags: String) throws {
-        let words = flags.split(separator: " ").map(String.init)
-        let ours = try Self.lines(Self.ours(words).bytes)
-        let theirs = try Self.lines(Ripgrep.run(words, over: Self.documents).bytes)
+        let argv = flags.split(separator: " ").map(String.init)
+        let ours = try Self.lines(Self.ours(argv).bytes)
+        let theirs = try Self.lines(Ripgrep.run(argv, over: Self.documents).bytes)
         #expect(ours == theirs)
     }
 
-    /// Each record re-encoded with its members sorted and without what cannot be equal.
+    /// Re-encodes each JSON record with sorted keys and without the fields that cannot match.
     private static func lines(_ bytes: [UInt8]) throws -> [String] {
         try bytes.split(separator: 0x0a).map { line in
             var record = try #require(
@@ -85,8 +86,8 @@ struct GrepPrinterTests {
         }
     }
 
-    private static func ours(_ words: [String]) throws -> (code: ExitCode, bytes: [UInt8]) {
-        let (values, arguments) = try ToolRun.values("grep", words)
+    private static func ours(_ argv: [String]) throws -> (code: ExitCode, bytes: [UInt8]) {
+        let (values, arguments) = try ToolRun.values("grep", argv)
         let request = try GrepRequest(values, arguments: arguments, console: ToolRun.console())
         var matcher = try LineMatcher(request.query)
         var printer = GrepPrinter(request.style)
@@ -97,14 +98,14 @@ struct GrepPrinterTests {
             else { continue }
             printer.print(hit, to: &bytes)
         }
-        let verdict = GrepOutcome(
+        let outcome = GrepOutcome(
             GrepSummary(), hasMatches: printer.statistics.documents > 0, query: nil)
         printer.finish(GrepSummary(), elapsed: .zero, to: &bytes)
-        return (verdict.code, request.isQuiet ? [] : bytes)
+        return (outcome.code, request.isQuiet ? [] : bytes)
     }
 }
 
-/// The real thing, run over files that hold the documents.
+/// Runs the installed ripgrep over temporary files that hold the documents.
 enum Ripgrep {
     static let path = ["/usr/bin/rg", "/usr/local/bin/rg", "/opt/homebrew/bin/rg"]
         .first { FileManager.default.isExecutableFile(atPath: $0) }

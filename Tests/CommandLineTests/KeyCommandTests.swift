@@ -5,27 +5,27 @@ import Testing
 @testable import GrepvineServer
 @testable import grepvine
 
-@Suite("Commands about keys, on a node")
+@Suite("Key commands against a node")
 struct KeyCommandTests {
-    private static let latin = RawArgument(Array("caf".utf8) + [0xe9])
+    private static let latin1 = RawArgument(Array("caf".utf8) + [0xe9])
 
-    @Test("a key and a value that are no text come back as they went in")
+    @Test("a binary key and value round-trip")
     func bytes() async throws {
-        let node = try OneNode()
-        #expect(await node.run("set", Self.latin, Self.latin).output == "stored\n")
-        #expect(await node.run("get", Self.latin).bytes == Self.latin.bytes)
-        #expect(await node.run("expire", Self.latin, "36500d").code == .success)
-        #expect(await node.run("ttl", Self.latin).output.hasPrefix("31535"))
+        let node = try SingleNodeFixture()
+        #expect(await node.run("set", Self.latin1, Self.latin1).output == "stored\n")
+        #expect(await node.run("get", Self.latin1).bytes == Self.latin1.bytes)
+        #expect(await node.run("expire", Self.latin1, "36500d").code == .success)
+        #expect(await node.run("ttl", Self.latin1).output.hasPrefix("31535"))
         #expect(
-            await node.run("keys", RawArgument(Array("--prefix=".utf8) + Self.latin.bytes)).bytes
-                == Self.latin.bytes + [0x0a])
-        #expect(await node.run("del", Self.latin, Self.latin, "none").output == "1\n")
-        #expect(await node.run("get", Self.latin).code == .negative)
+            await node.run("keys", RawArgument(Array("--prefix=".utf8) + Self.latin1.bytes)).bytes
+                == Self.latin1.bytes + [0x0a])
+        #expect(await node.run("del", Self.latin1, Self.latin1, "none").output == "1\n")
+        #expect(await node.run("get", Self.latin1).code == .negative)
     }
 
-    @Test("keys lists what is there whatever its value, and del takes what a prefix chooses")
+    @Test("keys lists keys with any value, and del deletes by prefix")
     func listing() async throws {
-        let node = try OneNode()
+        let node = try SingleNodeFixture()
         for (key, value) in [("a/1", ""), ("a/2", "x\ny"), ("a/b/3", "x"), ("b/1", "x")] {
             #expect(await node.run("set", RawArgument(key), RawArgument(value)).code == .success)
         }
@@ -33,10 +33,10 @@ struct KeyCommandTests {
         #expect(await node.run("keys").output == "a/0\na/1\na/2\na/b/3\nb/1\n")
         #expect(await node.run("keys", "-0", "-g", "*1").output == "a/1\0b/1\0")
         #expect(await node.run("keys", "--count", "--prefix", "a/").output == "4\n")
-        let asked = await node.run("del", "--prefix", "a/")
-        #expect(asked.code == .failure)
+        let unconfirmed = await node.run("del", "--prefix", "a/")
+        #expect(unconfirmed.code == .failure)
         #expect(
-            asked.errors.contains(
+            unconfirmed.errors.contains(
                 "4 keys would be deleted; nothing was deleted; use --yes to confirm"))
         #expect(await node.run("del", "--prefix=a/", "-g", "!b/", "--yes").output == "3\n")
         #expect(await node.run("keys").output == "a/b/3\nb/1\n")
@@ -45,15 +45,15 @@ struct KeyCommandTests {
         #expect(await node.run("keys", "--prefix", "c").code == .negative)
     }
 
-    @Test("lock runs a command beside nobody else, and answers its exit code")
+    @Test("lock runs a command under an exclusive lease and returns its exit code")
     func lock() async throws {
-        let node = try OneNode()
-        func lock(_ words: RawArgument...) async -> ToolRun {
-            await ToolRun(raw: ["lock", "--server", RawArgument("\(node.server.address)")] + words)
+        let node = try SingleNodeFixture()
+        func lock(_ argv: RawArgument...) async -> ToolRun {
+            await ToolRun(raw: ["lock", "--server", RawArgument("\(node.server.address)")] + argv)
         }
         let script = "test -n \"$GREPVINE_LEASE_TOKEN\" && exit 7"
         #expect(await lock("job", "--", "sh", "-c", RawArgument(script)).code.rawValue == 7)
-        // The lease has ended with the command.
+        // The lease is released when the command exits.
         #expect(await node.run("get", "job").code == .negative)
         #expect(await node.run("set", "job", "somebody").code == .success)
         let refused = await lock("--wait", "0s", "job", "--", "true")
@@ -64,9 +64,9 @@ struct KeyCommandTests {
         #expect(missing.errors.contains("/nowhere/at-all: No such file"))
     }
 
-    @Test("documents that both JSON paths choose are found, and no others")
+    @Test("grep with two JSON paths finds only documents that match both")
     func jsonPaths() async throws {
-        let node = try OneNode()
+        let node = try SingleNodeFixture()
         let folder = try TemporaryFolder()
         for number in 0..<10 {
             let text = "{\"n\": \(number), \"even\": \(number.isMultiple(of: 2)), \"sku\": \"x\"}"
@@ -80,13 +80,13 @@ struct KeyCommandTests {
         #expect(found.output == "6.json\n8.json\n")
     }
 
-    @Test("the largest numbers that flags take do no harm to a node")
-    func largest() async throws {
-        let node = try OneNode()
+    @Test("a node handles the maximum value of each numeric flag")
+    func maxFlagValues() async throws {
+        let node = try SingleNodeFixture()
         #expect(await node.run("set", "k", "foo\n", "--ttl", "36500d").code == .success)
-        let most = RawArgument("\(Int.max)")
+        let maxInt = RawArgument("\(Int.max)")
         let found = await node.run(
-            "grep", "foo", "--limit", most, "-m", most, "-M", most, "-C", "100000",
+            "grep", "foo", "--limit", maxInt, "-m", maxInt, "-M", maxInt, "-C", "100000",
             "--max-bytes", "1024t", "--max-reply-bytes", "1024t", "--newer-than", "36500d",
             "--timeout", "1d")
         #expect(found.output == "k:foo\n")
@@ -94,9 +94,9 @@ struct KeyCommandTests {
         #expect(await node.run("get", "k", "--timeout", "1d").output == "foo\n")
     }
 
-    @Test("a load ends when the node takes nothing more, and says why and how much is missing")
+    @Test("load stops when the node is full and reports the reason and the unstored count")
     func full() async throws {
-        let node = try OneNode { $0.node.limits.maxMemory = 16 << 20 }
+        let node = try SingleNodeFixture { $0.node.limits.maxMemory = 16 << 20 }
         let folder = try TemporaryFolder()
         for number in 0..<40 {
             try Data(count: 1 << 20).write(to: folder.url.appending(path: "\(number)"))
@@ -109,9 +109,9 @@ struct KeyCommandTests {
         #expect(last.hasSuffix(" of 40 documents were not stored"))
     }
 
-    @Test("one screen says that a node is well")
-    func well() async throws {
-        let node = try OneNode()
+    @Test("status reports a healthy node")
+    func healthyStatus() async throws {
+        let node = try SingleNodeFixture()
         _ = await node.run("set", "k", "v")
         let status = await node.run("status")
         #expect(status.code == .success)
@@ -119,24 +119,26 @@ struct KeyCommandTests {
         #expect(await node.run("status", "--json").output.hasPrefix("{\"healthy\":true,"))
     }
 
-    @Test("whoever names a wrong port is told what listens there, or that nobody does")
+    @Test("connecting to the wrong port reports the protocol found there, or no listener")
     func wrongPort() async throws {
-        let node = try OneNode()
-        for (port, what) in [
+        let node = try SingleNodeFixture()
+        for (port, protocolHint) in [
             (node.server.respPort, "a Redis port"),
             (node.server.httpPort, "an HTTP port"),
         ] {
             let run = await ToolRun(["get", "k", "--server", "127.0.0.1:\(port)"])
             #expect(run.code == .unreachable)
             #expect(
-                run.errors == "grepvine: cannot connect to a node at 127.0.0.1:\(port) (\(what)); "
+                run.errors
+                    == "grepvine: cannot connect to a node at 127.0.0.1:\(port) (\(protocolHint)); "
                     + "use the node's RPC port (--port, default 7946)\n")
         }
-        let nobody = await ToolRun(["get", "k", "--server", "127.0.0.1:1"])
-        #expect(nobody.code == .unreachable)
+        let noListener = await ToolRun(["get", "k", "--server", "127.0.0.1:1"])
+        #expect(noListener.code == .unreachable)
         #expect(
-            nobody.errors.contains("cannot connect to a node at 127.0.0.1:1 (connection refused); ")
+            noListener.errors.contains(
+                "cannot connect to a node at 127.0.0.1:1 (connection refused); ")
         )
-        #expect(nobody.errors.contains("start a local cluster with `grepvine dev`"))
+        #expect(noListener.errors.contains("start a local cluster with `grepvine dev`"))
     }
 }

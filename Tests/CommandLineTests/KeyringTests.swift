@@ -9,7 +9,7 @@ struct KeyringTests {
     private static let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
     private static let other = String(repeating: "ab", count: 32)
 
-    @Test("a generated key is a key, and no two are the same")
+    @Test("generated keys are valid and distinct")
     func generate() async {
         let runs = [
             await ToolRun(["keyring", "generate"]), await ToolRun(["keyring", "generate"]),
@@ -21,7 +21,7 @@ struct KeyringTests {
         #expect(runs[0].output != runs[1].output)
     }
 
-    @Test("a key never shows: not in settings, not in the refusal of a bad one")
+    @Test("a key is never printed, in config show or in an error message")
     func hidden() async {
         let shown = await ToolRun(
             ["config", "show"], variables: ["GREPVINE_GOSSIP_KEY": Self.key])
@@ -40,20 +40,20 @@ struct KeyringTests {
         }
     }
 
-    @Test("a file holds keys line by line, with comments; what is no key is named by its line")
+    @Test("a key file has one key per line, allows comments, and errors give the line number")
     func files() throws {
         let console = ToolRun.console(files: [
             "good": "# now\n\(Self.key)\n\n  \(Self.other)  \n", "bad": "\(Self.key)\nnonsense\n",
         ])
         let keys = try GossipKeys.readKeys("good", console)
         #expect(keys.map(\.id) == [Self.key, Self.other].compactMap { SecretKey(text: $0)?.id })
-        let stop = #expect(throws: CommandError.self) { try GossipKeys.readKeys("bad", console) }
-        #expect(stop?.message.hasPrefix("bad: line 2: invalid key") == true)
-        #expect(stop?.message.contains("nonsense") == false)
+        let error = #expect(throws: CommandError.self) { try GossipKeys.readKeys("bad", console) }
+        #expect(error?.message.hasPrefix("bad: line 2: invalid key") == true)
+        #expect(error?.message.contains("nonsense") == false)
     }
 
     @Test(
-        "too many, too few and doubled keys are refused",
+        "a key file with no keys, too many keys or duplicates is rejected",
         arguments: [
             "", "\(other)\n\(other)\n",
             "\(key)\n\(other)\n"
@@ -69,7 +69,7 @@ struct KeyringTests {
         #expect(run.errors.contains("; expected 1 to 3 distinct keys"))
     }
 
-    @Test("encryption without any key, and a change without proof, are refused")
+    @Test("encryption without a key and a keyring change without a current key are rejected")
     func missing() async {
         let serve = await ToolRun(["serve", "--gossip-encryption", "accept"])
         #expect(serve.code == .failure)
@@ -79,7 +79,7 @@ struct KeyringTests {
         #expect(add.errors.contains("a current gossip key is required"))
     }
 
-    @Test("a table and JSON name keys and star the one that seals")
+    @Test("the table and JSON list key IDs and mark the primary key")
     func listing() throws {
         let names = [KeyID(rawValue: 1), KeyID(rawValue: 2)]
         let ring = try #require(Keyring(number: 4, keys: names, primary: names[1]))
@@ -103,7 +103,7 @@ struct KeyringTests {
         #expect(KeyringFormatter.json(report).contains(#""state":"silent","keyring":null"#))
     }
 
-    @Test("a key's name is taken as it is shown, or from the key itself")
+    @Test("a key is identified by its printed ID, by a key file or by the key itself")
     func names() throws {
         let console = ToolRun.console(files: ["k": Self.key])
         let id = try #require(SecretKey(text: Self.key)).id

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Loading files")
 struct LoadTests {
-    @Test("a walk finds every regular file once, in order, and says why it left the rest")
+    @Test("a walk finds each regular file once, in order, and gives a reason for the rest")
     func walk() throws {
         let folder = FileManager.default.temporaryDirectory
             .appendingPathComponent("grepvine-walk-\(UUID().uuidString)")
@@ -48,7 +48,7 @@ struct LoadTests {
     }
 
     @Test(
-        "the content type follows the name, and the content where the name says nothing",
+        "the content type comes from the file extension, or else from the content",
         arguments: [
             ("a/b.JSON", [0], ContentType.json), ("a.txt", [0], .text),
             ("a.tar.gz", [0x61], .bytes),
@@ -74,7 +74,7 @@ struct LoadTests {
             live.lineIfDue(at: second) == "\r\u{1b}[K1 of 1 files, 0 B of 0 B, 1 files/s, 0 B/s")
     }
 
-    @Test("documents on their way are bounded by number and by bytes, and one always goes")
+    @Test("documents in flight are limited by count and bytes, but one is always allowed")
     func window() {
         let sizes = [LoadWindow.maxBytes * 2, 5 << 20, 3 << 20, 1, 1, 1]
         let files = sizes.map { DocumentFile(path: [], size: $0) }
@@ -103,16 +103,16 @@ struct LoadTests {
         return report
     }
 
-    @Test("what was not stored is said with its reason before what was left out")
+    @Test("the report lists failed files with their reasons before skipped files")
     func failuresFirst() throws {
         let folder = try TemporaryFolder()
         try FileManager.default.createSymbolicLink(
             at: folder.url.appending(path: "link"), withDestinationURL: folder.url)
-        let refused = (0..<30).map { number in
+        let rejected = (0..<30).map { number in
             LoadRun.Outcome.rejected(
                 RejectedPath(path: Array("f\(10 + number)".utf8), reason: "too-large: no"))
         }
-        let report = try Self.report(files: 31, [.stored(bytes: 1)] + refused, in: folder)
+        let report = try Self.report(files: 31, [.stored(bytes: 1)] + rejected, in: folder)
         #expect(report.lines.first == "failed f10: too-large: no")
         #expect(
             report.lines.suffix(2) == [
@@ -123,16 +123,16 @@ struct LoadTests {
         #expect(report.summary(seconds: 1).hasSuffix("skipped 1, failed 30\n"))
     }
 
-    @Test("a cluster that takes nothing more ends the load, one document without room does not")
+    @Test("a load aborts after eight consecutive overloaded replies, but not after fewer")
     func full() throws {
         let folder = try TemporaryFolder()
         let left = LoadRun.Outcome.overloaded(
             RejectedPath(path: [0x61], reason: "overloaded: full"))
-        let crowded = [LoadRun.Outcome](repeating: left, count: 7)
+        let overloads = [LoadRun.Outcome](repeating: left, count: 7)
         let mixed = try Self.report(
-            files: 20, crowded + [.stored(bytes: 1)] + crowded, in: folder)
+            files: 20, overloads + [.stored(bytes: 1)] + overloads, in: folder)
         #expect(mixed.abortError == nil)
-        let ended = try Self.report(files: 20, [.stored(bytes: 1)] + crowded + [left], in: folder)
+        let ended = try Self.report(files: 20, [.stored(bytes: 1)] + overloads + [left], in: folder)
         #expect(ended.exitCode == .partial)
         #expect(
             ended.lines.last
@@ -140,7 +140,7 @@ struct LoadTests {
                 + "19 of 20 documents were not stored")
     }
 
-    @Test("exit codes tell a path that is not there from a file that cannot be stored")
+    @Test("exit codes distinguish a missing path from a file that cannot be stored")
     func exitCodes() async throws {
         let folder = try TemporaryFolder()
         try Data(repeating: 1, count: 11).write(to: folder.url.appending(path: "large"))

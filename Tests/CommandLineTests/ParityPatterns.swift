@@ -1,4 +1,5 @@
-/// Patterns that must find ripgrep's lines and matches, by kind. Each may begin with flags.
+/// Patterns whose lines and matches must equal ripgrep's, grouped by kind. Each may begin with
+/// flags.
 enum ParityPatterns {
     static let all: [String] =
         literals + classes + alternations + anchors + unicode + cases + wildcards + short

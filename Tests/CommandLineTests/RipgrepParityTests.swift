@@ -1,12 +1,12 @@
 import Foundation
 import Testing
 
-/// The real tool beside the real ripgrep, on the same files, with the same flags: equal bytes,
-/// colours included, and equal exit codes.
-@Suite("grep --files beside ripgrep", .enabled(if: Ripgrep.isInstalled))
+/// Runs the grepvine binary and ripgrep on the same files with the same flags. The output,
+/// including colours, and the exit codes must be identical.
+@Suite("grep --files parity with ripgrep", .enabled(if: Ripgrep.isInstalled))
 struct RipgrepParityTests {
-    /// What ripgrep must be told to search the files that we search, in our order. It maps files
-    /// that are named and then notices NUL bytes elsewhere; and it looks for byte order marks.
+    /// Flags that make ripgrep search the same files in the same order. They also disable memory
+    /// mapping, which changes where NUL bytes are detected, and byte order mark detection.
     private static let theirs = [
         "--no-config", "-uu", "--sort", "path", "--no-mmap", "-E", "none",
     ]
@@ -26,7 +26,9 @@ struct RipgrepParityTests {
         "--json", "--json -C1", "--json --binary", "--json -v", "-i -s", "-s -i", "-i -S", "-S -s",
     ]
 
-    @Test("equal bytes whatever the flags", arguments: flags, ["", "--color always"])
+    @Test(
+        "the output matches ripgrep's for every flag combination", arguments: flags,
+        ["", "--color always"])
     func equalFlags(_ flags: String, _ color: String) throws {
         guard !(flags.contains("--json") && !color.isEmpty) else { return }
         for words in color.isEmpty ? ["foo", "-e fo+ -e x$"] : ["foo|[0-9]{3}-"] {
@@ -34,7 +36,7 @@ struct RipgrepParityTests {
         }
     }
 
-    @Test("files that are named are searched whatever they hold")
+    @Test("explicitly named files are searched regardless of their content")
     func named() throws {
         for flags in [
             "", "-n", "-c", "-l", "-o", "--color always", "-a", "--json", "-v -c", "-g *.none",
@@ -47,7 +49,7 @@ struct RipgrepParityTests {
         }
     }
 
-    @Test("patterns from a file, whatever ends its lines", arguments: ["\n", "\r\n"])
+    @Test("a pattern file may have LF or CRLF line endings", arguments: ["\n", "\r\n"])
     func patternFile(_ end: String) throws {
         let file = FileManager.default.temporaryDirectory
             .appendingPathComponent("grepvine-patterns-\(UUID())")
@@ -58,31 +60,31 @@ struct RipgrepParityTests {
         }
     }
 
-    @Test("equal lines and matches whatever the pattern", arguments: ParityPatterns.all)
+    @Test("lines and matches equal ripgrep's for every pattern", arguments: ParityPatterns.all)
     func equalPattern(_ pattern: String) throws {
         let (flags, text) = Self.split(pattern)
         let counts = flags.contains("-c")
         let shape = counts ? [] : ["-n", "--color", "always"]
-        // Long files of numbered lines say little about patterns.
+        // Skip the long filler files, which add little pattern coverage.
         try expectEqual(flags + shape + ["-g", "!{binary,zz}", "-e", text])
     }
 
-    @Test("there are as many patterns and flags as promised")
-    func enough() {
+    @Test("the parity tests cover at least 200 patterns and 40 flag combinations")
+    func caseCounts() {
         #expect(Set(ParityPatterns.all).count >= 200)
         #expect(Set(Self.flags).count >= 40)
     }
 
     private func expectEqual(_ words: [String], _ paths: [String] = []) throws {
-        let folder = ParityTree.shared.folder
-        let ours = try ToolStream(
-            ToolStream.binary, ["grep", "--files"] + words + paths, in: folder)
-        let theirs = try ToolStream(
+        let folder = ParityCorpus.shared.folder
+        let ours = try ChildProcessStream(
+            ChildProcessStream.binary, ["grep", "--files"] + words + paths, in: folder)
+        let theirs = try ChildProcessStream(
             try #require(Ripgrep.path), Self.theirs + words + paths, in: folder)
         let difference =
             words.contains("--json")
             ? try Self.differingRecord(ours, theirs) : try Self.differingBytes(ours, theirs)
-        let codes = (ours.end(), theirs.end())
+        let codes = (ours.waitForExit(), theirs.waitForExit())
         if let difference {
             Issue.record("\(words) \(paths), \(difference)")
         } else {
@@ -90,12 +92,13 @@ struct RipgrepParityTests {
         }
     }
 
-    /// Piece by piece, so that no output need be in memory.
+    /// Describes the first difference between the outputs, or returns nil. Compares chunk by chunk
+    /// to bound memory use.
     private static func differingBytes(
-        _ ours: ToolStream, _ theirs: ToolStream
+        _ ours: ChildProcessStream, _ theirs: ChildProcessStream
     ) throws -> String? {
         var before: Data.SubSequence = Data()
-        var place = 0
+        var offset = 0
         while true {
             let (left, right) = (try ours.peek(), try theirs.peek())
             let count = min(left.count, right.count)
@@ -103,25 +106,25 @@ struct RipgrepParityTests {
             guard count > 0, left.prefix(count) == right.prefix(count) else {
                 let equal = zip(left, right).prefix { $0 == $1 }.count
                 let last = (before + left.prefix(equal)).suffix(100)
-                func shown(_ piece: Data.SubSequence) -> String {
-                    let text = last + piece.dropFirst(equal).prefix(100)
+                func shown(_ chunk: Data.SubSequence) -> String {
+                    let text = last + chunk.dropFirst(equal).prefix(100)
                     return String(decoding: text, as: UTF8.self).debugDescription
                 }
                 return """
-                    different from byte \(place + equal) of the output on
+                    different from byte \(offset + equal) of the output on
                     ours:   \(shown(left))
                     theirs: \(shown(right))
                     """
             }
             before = left.prefix(count).suffix(100)
-            place += count
+            offset += count
             ours.skip(count)
             theirs.skip(count)
         }
     }
 
     private static func differingRecord(
-        _ ours: ToolStream, _ theirs: ToolStream
+        _ ours: ChildProcessStream, _ theirs: ChildProcessStream
     ) throws -> String? {
         var number = 0
         while true {
@@ -143,7 +146,7 @@ struct RipgrepParityTests {
         text.split(separator: " ").map(String.init)
     }
 
-    /// Flags first, then a pattern that may hold spaces.
+    /// Splits `text` into its leading flags and a pattern that may contain spaces.
     private static func split(_ text: String) -> ([String], String) {
         var flags: [String] = []
         var rest = text[...]
@@ -159,7 +162,7 @@ struct RipgrepParityTests {
         return (flags, String(rest))
     }
 
-    /// Without what no two runs have in common, and what only we know.
+    /// Normalises a JSON record by removing timings and grepvine-only fields.
     private static func record(_ line: Data) throws -> String {
         var record = try #require(JSONSerialization.jsonObject(with: line) as? [String: Any])
         var data = record["data"] as? [String: Any] ?? [:]

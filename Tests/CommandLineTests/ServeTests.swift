@@ -6,7 +6,7 @@ import Testing
 
 @testable import grepvine
 
-@Suite("From settings to a node")
+@Suite("Node configuration from serve settings")
 struct ServeTests {
     private static let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
     private static let all: [String] =
@@ -85,7 +85,7 @@ struct ServeTests {
         #expect(node.settings.count == Setting.accepted(by: "serve").count { $0.key != nil })
     }
 
-    @Test("a node that was told nothing has bounds, compares with others and purges (W6, A1, T4)")
+    @Test("by default a node limits memory, runs anti-entropy and purges tombstones (W6, A1, T4)")
     func defaults() throws {
         let node = try ServerConfiguration(ToolRun.values("serve", []).values).node
         #expect(node.limits.maxMemory == 1 << 30)
@@ -94,24 +94,24 @@ struct ServeTests {
         #expect(node.hints.memory == 64 << 20)
     }
 
-    @Test("a node inside a program has the defaults of the command line")
+    @Test("an embedded node has the same defaults as the command line")
     func embedded() throws {
-        var told = try ServerConfiguration(ToolRun.values("serve", []).values)
-        told.node.settings = []
-        // An application asks for Lua; the command line always has it.
-        #expect(told.node.scriptEngine != nil)
-        told.node.scriptEngine = nil
-        // Both name it after the host, which is another one in tests.
-        (told.node.name, told.node.host) = ("", "")
-        // The listening host is the one that others are told.
-        #expect(told.advertisedHost == told.listenHost)
-        told.advertisedHost = nil
-        // It is named by its host, too, once it starts.
-        told.isNamedByHost = false
-        #expect("\(told)" == "\(ServerConfiguration())")
+        var fromCLI = try ServerConfiguration(ToolRun.values("serve", []).values)
+        fromCLI.node.settings = []
+        // Lua is opt-in for an embedded node and always enabled on the command line.
+        #expect(fromCLI.node.scriptEngine != nil)
+        fromCLI.node.scriptEngine = nil
+        // Both derive the name from the host name, which is faked in tests.
+        (fromCLI.node.name, fromCLI.node.host) = ("", "")
+        // The advertised host defaults to the listen host.
+        #expect(fromCLI.advertisedHost == fromCLI.listenHost)
+        fromCLI.advertisedHost = nil
+        // An embedded node is also named after its host, but only when it starts.
+        fromCLI.isNamedByHost = false
+        #expect("\(fromCLI)" == "\(ServerConfiguration())")
     }
 
-    @Test("the log flags choose what is written")
+    @Test("--log-level sets the minimum log level")
     func logLevel() throws {
         let writer = LogWriter(try ToolRun.values("serve", Self.all).values, name: "x")
         #expect(!writer.isEnabled(.warning))
@@ -119,30 +119,30 @@ struct ServeTests {
     }
 
     @Test(
-        "settings that contradict one another are refused",
+        "contradictory settings are rejected",
         arguments: [
             ["--expect", "3"], ["--listen", "0.0.0.0", "--seeds", "n1"],
             ["--advertise", "0.0.0.0"],
             ["--port", "7379"], ["--resp-port", "9000", "--http-port", "9000"],
         ])
-    func contradictions(_ words: [String]) async {
-        let run = await ToolRun(["serve"] + words)
+    func contradictions(_ argv: [String]) async {
+        let run = await ToolRun(["serve"] + argv)
         #expect(run.code == .failure)
-        #expect(run.errors.hasPrefix("grepvine: \(words[0]) "))
+        #expect(run.errors.hasPrefix("grepvine: \(argv[0]) "))
     }
 
-    @Test("a node that is alone may listen everywhere, and tells nobody where it is")
+    @Test("a standalone node may listen on all interfaces and advertises loopback")
     func alone() throws {
         let values = try ToolRun.values("serve", ["--listen", "0.0.0.0"]).values
         #expect(try ServerConfiguration(values).advertisedHost == "127.0.0.1")
     }
 
     @Test(
-        "what nobody could connect to is no address of a node",
+        "--advertise and --listen reject a malformed host",
         arguments: [
             "1.2.3.4:17946", "http://node", "a b", "", "1.2.3", "a..b", "[::1]", "node:1",
         ])
-    func noHost(_ text: String) async {
+    func invalidHost(_ text: String) async {
         for flag in ["--advertise", "--listen"] {
             let run = await ToolRun(["serve", flag, text])
             #expect(run.code == .failure)
@@ -150,7 +150,9 @@ struct ServeTests {
         }
     }
 
-    @Test("names and numbers are", arguments: ["node-1.example.org", "n1", "10.0.0.1", "::1"])
+    @Test(
+        "--advertise accepts host names and IP addresses",
+        arguments: ["node-1.example.org", "n1", "10.0.0.1", "::1"])
     func host(_ text: String) throws {
         let values = try ToolRun.values("serve", ["--advertise", text]).values
         #expect(try ServerConfiguration(values).advertisedHost == text)

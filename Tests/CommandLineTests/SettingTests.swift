@@ -56,14 +56,14 @@ struct SettingTests {
         #expect(all["seeds"]! == ("a:1,b:2", "file f.json"))
     }
 
-    @Test("a name made of the host's and the port is unique among the nodes of a machine")
+    @Test("the default node name combines the host name and the port")
     func defaultName() async {
         let all = await shown(["--port", "9001", "--listen", "10.0.0.1"])
         #expect(all["name"]!.value == "box-9001")
         #expect(all["advertise"]! == ("10.0.0.1", "default"))
     }
 
-    struct Mistake: CustomTestStringConvertible, Sendable {
+    struct InvalidConfiguration: CustomTestStringConvertible, Sendable {
         var words: [String] = []
         var variables: [String: String] = [:]
         var file = "{}"
@@ -71,73 +71,74 @@ struct SettingTests {
         var testDescription: String { message }
     }
 
-    @Test("a node that was told nothing is named after its host and the default port")
+    @Test("a node without settings is named after its host and the default port")
     func defaultNameAndPort() throws {
         #expect(try ToolRun.values("serve", []).values.text("name") == "box-7946")
     }
 
     @Test(
-        "a mistake in any source is refused, says where it is and what would be right",
+        "an invalid setting is rejected with its source and the expected value",
         arguments: [
-            Mistake(words: ["--nam", "x"], message: "unknown flag --nam; did you mean --name?"),
-            Mistake(
+            InvalidConfiguration(
+                words: ["--nam", "x"], message: "unknown flag --nam; did you mean --name?"),
+            InvalidConfiguration(
                 words: ["--resp-prot=1"],
                 message: "unknown flag --resp-prot; did you mean --resp-port?"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--zzzzzz"],
                 message: "unknown flag --zzzzzz; see `grepvine config show --help`"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--pipeline", "1"],
                 message: "`config show` does not support --pipeline (supported by: bench)"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--port", "70000"],
                 message: "--port: invalid value `70000`; expected an integer from 1 to 65535"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--port"], message: "--port requires a value: an integer from 1 to 65535"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--fsync=sometimes"],
                 message: "--fsync: invalid value `sometimes`; expected always, batch or off"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--seeds", "a:1,b:x"],
                 message: "--seeds: invalid value `b:x`; expected a comma-separated list, each "
                     + "HOST:PORT, or HOST for port 7946"),
-            Mistake(
+            InvalidConfiguration(
                 variables: ["GREPVINE_REPLICA": "3"],
                 message: "unknown environment variable GREPVINE_REPLICA; did you mean "
                     + "GREPVINE_REPLICAS?"),
-            Mistake(
+            InvalidConfiguration(
                 variables: ["GREPVINE_REPLICAS": "x"],
                 message: "GREPVINE_REPLICAS: invalid value `x`; expected an integer from 1 "
                     + "to 7"),
-            Mistake(
+            InvalidConfiguration(
                 file: #"{"resp": {"prot": 1}}"#,
                 message: "f.json: unknown setting `resp.prot`; did you mean `resp.port`?"),
-            Mistake(
+            InvalidConfiguration(
                 file: #"{"max": {"memory": "1x"}}"#,
                 message: "f.json: max.memory: invalid value `1x`; expected a size from 16m to "
                     + "64t, such as 64m or 2g"),
-            Mistake(
+            InvalidConfiguration(
                 file: #"{"port": 1, "zone": null}"#,
                 message: "f.json: zone: null is not allowed"),
-            Mistake(
+            InvalidConfiguration(
                 file: #"{"resp": {"port": 1}, "resp.port": 2}"#,
                 message: "f.json: resp.port is set twice"),
-            Mistake(
+            InvalidConfiguration(
                 file: "{\n\"port\": 1, // a comment\n\"port\": 2}",
                 message: #"f.json: line 3: invalid JSON: duplicate member name "port""#),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--name", String(repeating: "n", count: 65)],
                 message: "--name: invalid value `" + String(repeating: "n", count: 65)
                     + "`; expected text of 1 to 64 bytes"),
-            Mistake(
+            InvalidConfiguration(
                 words: ["--cluster", ""],
                 message: "--cluster: invalid value ``; expected text of 1 to 64 bytes"),
-            Mistake(file: "[1]", message: "f.json: must be a JSON object"),
-            Mistake(
+            InvalidConfiguration(file: "[1]", message: "f.json: must be a JSON object"),
+            InvalidConfiguration(
                 words: ["extra"],
                 message: "unexpected argument `extra`; usage: grepvine config show [FLAGS]"),
         ])
-    func mistakes(_ mistake: Mistake) async {
+    func invalidConfigurations(_ mistake: InvalidConfiguration) async {
         let run = await ToolRun(
             ["config", "show", "--config", "f.json"] + mistake.words,
             variables: mistake.variables, files: ["f.json": mistake.file])
@@ -146,7 +147,7 @@ struct SettingTests {
         #expect(run.errors == "grepvine: \(mistake.message)\n")
     }
 
-    @Test("text that is no JSON is refused with the file's name")
+    @Test("a config file with invalid JSON is rejected with the file name")
     func brokenFile() async {
         let run = await ToolRun(
             ["config", "show", "--config", "f.json"], files: ["f.json": "{port: }"])
@@ -155,7 +156,7 @@ struct SettingTests {
     }
 
     @Test("flags, keys and variables are unique, and every default passes its own check")
-    func tableIsSound() {
+    func tableIsValid() {
         let keys = Setting.all.compactMap(\.key)
         #expect(Set(keys).count == keys.count)
         for command in Command.all {
@@ -184,11 +185,12 @@ struct SettingTests {
             #expect(!setting.help.hasPrefix("The same"), comment)
         }
         let texts = Setting.all.map(\.help)
-        #expect(Set(texts).count == texts.count, "two settings say the same")
+        #expect(Set(texts).count == texts.count, "two settings have the same help text")
     }
 
     @Test(
-        "the table's presets are the presets of the protocol", arguments: ["local", "lan", "wan"])
+        "the gossip presets in the settings table match GossipConfiguration's",
+        arguments: ["local", "lan", "wan"])
     func presets(name: String) throws {
         var values = ResolvedSettings(Setting.accepted(by: "serve"))
         let preset = try #require(Setting.all.first { $0.flag == "gossip-preset" })
@@ -198,7 +200,7 @@ struct SettingTests {
         #expect(try ServerConfiguration(values).node.gossip == presets[name])
     }
 
-    @Test("words of a choice may come in any case, from any source")
+    @Test("enumerated values are case-insensitive")
     func choicesInAnyCase() throws {
         let parsed = try ToolRun.values(
             "serve", ["--fsync", "ALWAYS", "--grep-index", "ON", "--read-consistency", "One"])
@@ -208,7 +210,7 @@ struct SettingTests {
         #expect(server.node.readConsistency == .one)
     }
 
-    @Test("a probe's timeout that leaves others no time is refused, and one preset may be mixed")
+    @Test("a probe timeout over half the interval is rejected, and flags override a preset")
     func gossipSettings() async {
         let refused = await ToolRun(
             ["serve", "--gossip-probe-interval", "1s", "--gossip-probe-timeout", "600ms"])
@@ -224,7 +226,7 @@ struct SettingTests {
         #expect(lines.contains { $0.starts(with: ["gossip.probeInterval", "5s", "default"]) })
     }
 
-    @Test("sizes and times are read as people write them, and printed exactly")
+    @Test("sizes and durations parse with unit suffixes and print exactly")
     func units() {
         #expect(ByteSizeFormat.parse("512k") == 524_288)
         #expect(ByteSizeFormat.parse("1.5GiB") == 1_610_612_736)
@@ -241,7 +243,7 @@ struct SettingTests {
         #expect(DurationFormat.text(.seconds(120)) == "2m")
     }
 
-    @Test("one swap, one slip or a third of the letters is near; more is not")
+    @Test("suggestions match a small typo or a prefix, but not an unrelated word")
     func suggestions() {
         let names = ["replicas", "read-consistency", "port"]
         #expect(Suggestion.nearest(to: "repilcas", among: names) == "replicas")

@@ -3,7 +3,7 @@ import Testing
 
 @testable import grepvine
 
-@Suite("Whether a cluster is well")
+@Suite("Cluster health")
 struct StatusTests {
     private static let members = (1...3).map { number in
         Member(
@@ -21,7 +21,7 @@ struct StatusTests {
             recoveringPartitions: 0)
     }
 
-    private static func roll(_ seen: [MemberStatus]) -> MemberList {
+    private static func memberList(_ seen: [MemberStatus]) -> MemberList {
         MemberList(
             .initial(
                 cluster: "c", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3),
@@ -31,17 +31,17 @@ struct StatusTests {
     private static func health(
         _ seen: [MemberStatus], _ change: (inout ClusterHealth.MemberHealth) -> Void = { _ in }
     ) -> ClusterHealth {
-        let roll = roll(seen)
+        let memberList = memberList(seen)
         return ClusterHealth(
-            roll,
-            roll.members.map { member in
+            memberList,
+            memberList.members.map { member in
                 var node = ClusterHealth.MemberHealth(member: member)
                 if member.liveness == .alive {
-                    var condition = NodeHealth()
-                    (condition.keys, condition.memory, condition.memoryLimit) = (
+                    var nodeHealth = NodeHealth()
+                    (nodeHealth.keys, nodeHealth.memory, nodeHealth.memoryLimit) = (
                         1234, 3 << 20, 48 << 20
                     )
-                    node.health = condition
+                    node.health = nodeHealth
                     var report = RepairReport()
                     (report.partitions, report.maxTimeSinceInSync) = (1024, .seconds(12))
                     node.repair = report
@@ -51,7 +51,7 @@ struct StatusTests {
             })
     }
 
-    @Test("a member that has not caught up, or complains, is not well")
+    @Test("a member that is recovering or reports a problem makes the cluster unhealthy")
     func behind() {
         let all = (1...3).map { Self.seen($0) }
         #expect(
@@ -61,8 +61,8 @@ struct StatusTests {
         #expect(!recovering.isHealthy && recovering.text.hasPrefix("unhealthy\n"))
     }
 
-    @Test("a cluster whose members are all there is well, and each has a line")
-    func well() {
+    @Test("a cluster with all members alive is healthy and shows one line per member")
+    func healthy() {
         let health = Self.health((1...3).map { Self.seen($0) })
         #expect(health.isHealthy)
         let lines = health.text.split(separator: "\n").map {
@@ -74,7 +74,7 @@ struct StatusTests {
     }
 
     @Test(
-        "what is wrong with a member is said, and only the worst",
+        "only a member's most severe problem is reported",
         arguments: [
             (.dead, "n2 at h2:7946 is dead"), (.left, "n2 at h2:7946 was stopped"),
             (.suspect, "n2 at h2:7946 is not responding to other nodes"),
@@ -85,7 +85,7 @@ struct StatusTests {
         #expect(health.text.hasPrefix("unhealthy\n  \(problem)\n"))
     }
 
-    @Test("a clock that is off by more than nodes believe is named with the amount (V3)")
+    @Test("clock skew beyond the limit is reported with the offset (V3)")
     func clocks() {
         var seen = (1...3).map { Self.seen($0) }
         seen[0].clockOffset = .milliseconds(-400)
@@ -99,8 +99,8 @@ struct StatusTests {
             ])
     }
 
-    @Test("a member that is silent, not ready or full makes a cluster unwell; one that evicts not")
-    func unwell() {
+    @Test("an unresponsive, unready or full member is a problem, but an evicting one is not")
+    func unhealthy() {
         func problems(_ change: (inout ClusterHealth.MemberHealth) -> Void) -> [String] {
             Self.health((1...3).map { Self.seen($0) }) { if $0.member.name == "n3" { change(&$0) } }
                 .problems
@@ -122,12 +122,12 @@ struct StatusTests {
         #expect(evicting == [])
     }
 
-    @Test("a node that is no member is named and changes nothing, unless it is gone anyway")
-    func strays() {
+    @Test("a live non-member is reported but does not affect the cluster's health")
+    func nonMembers() {
         let seen = (1...3).map { Self.seen($0) } + [Self.seen(4), Self.seen(5, .left)]
-        #expect(Self.roll(seen).members.count == 3)
+        #expect(Self.memberList(seen).members.count == 3)
         #expect(
-            Self.roll(seen).warnings
+            Self.memberList(seen).warnings
                 == ["skipped n4 at h4:7946, which is not a member of the cluster"])
         let health = Self.health(seen)
         #expect(health.isHealthy)
@@ -135,21 +135,21 @@ struct StatusTests {
         #expect(health.json.contains("\"warnings\":[\"n4 at"))
     }
 
-    @Test("progress is said when it changes, and at most once a second")
+    @Test("progress is printed when it changes, at most once a second")
     func changes() {
         var line = ProgressThrottle()
-        let said = [(0, "a"), (200, "a"), (400, "b"), (1100, "b"), (1200, "c"), (2200, "c")]
+        let printed = [(0, "a"), (200, "a"), (400, "b"), (1100, "b"), (1200, "c"), (2200, "c")]
             .compactMap { line.textIfDue($0.1, at: .milliseconds($0.0)) }
-        #expect(said == ["a", "b", "c"])
+        #expect(printed == ["a", "b", "c"])
     }
 
     @Test(
-        "what answers a ping shows whose port it is",
+        "a port's protocol is identified from its reply to a ping",
         arguments: [
             ("+PONG\r\n", .redis), ("-NOAUTH\r\n", .redis), ("HTTP/1.1 400 Bad\r\n", .http),
             ("", .unknown), ("SSH-2.0", .unknown),
         ] as [(String, PortProbe.ProbeResult)])
-    func ports(_ answer: String, _ finding: PortProbe.ProbeResult) {
-        #expect(PortProbe.ProbeResult(reply: Array(answer.utf8)) == finding)
+    func ports(_ reply: String, _ expected: PortProbe.ProbeResult) {
+        #expect(PortProbe.ProbeResult(reply: Array(reply.utf8)) == expected)
     }
 }

@@ -2,7 +2,7 @@ import Testing
 
 @testable import grepvine
 
-/// One run of the tool inside the test's process.
+/// The exit code and output of one in-process run of the command-line tool.
 struct ToolRun {
     let code: ExitCode
     let bytes: [UInt8]
@@ -10,17 +10,17 @@ struct ToolRun {
     let errors: String
 
     init(
-        _ words: [String], variables: [String: String] = [:], files: [String: String] = [:]
+        _ argv: [String], variables: [String: String] = [:], files: [String: String] = [:]
     ) async {
-        await self.init(raw: words.map { RawArgument($0) }, variables: variables, files: files)
+        await self.init(raw: argv.map { RawArgument($0) }, variables: variables, files: files)
     }
 
-    /// Words that need not be text.
+    /// Runs the tool with arguments that need not be valid UTF-8.
     init(
-        raw words: [RawArgument], variables: [String: String] = [:], files: [String: String] = [:]
+        raw argv: [RawArgument], variables: [String: String] = [:], files: [String: String] = [:]
     ) async {
         let console = Self.console(variables: variables, files: files)
-        code = await CommandLineTool.run(words, on: console)
+        code = await CommandLineTool.run(argv, on: console)
         bytes = console.output.written
         errors = String(decoding: console.errors.written, as: UTF8.self)
     }
@@ -42,11 +42,11 @@ struct ToolRun {
 
     /// The settings that `command` would run with.
     static func values(
-        _ command: String, _ words: [String]
+        _ command: String, _ argv: [String]
     ) throws -> (values: ResolvedSettings, arguments: [RawArgument]) {
         let command = Command(command, summary: "") { _ in .success }
         var parser = ArgumentParser(
-            command, words.map { RawArgument($0) }, over: ResolvedSettings(command.settings))
+            command, argv.map { RawArgument($0) }, over: ResolvedSettings(command.settings))
         try parser.parse()
         var values = parser.values
         values.fillDefaults(hostName: "box")

@@ -3,25 +3,25 @@ import Testing
 
 @testable import GrepvineDataTypes
 
-/// Hashes, lists, sets and sorted sets: what Redis answers, and what is kept.
-@Suite("Operations on collections")
+/// Checks the replies and stored values of collection commands against Redis's behaviour.
+@Suite("Collection commands")
 struct CollectionTests {
     private static let now = WallTime(milliseconds: 1_000_000)
 
-    /// The last reply as text: elements with a space between them.
+    /// Runs semicolon-separated commands on one value and returns the last reply as text.
     private static func replies(_ commands: String) -> String {
         var value: StoredValue?
         var reply = CommandReply.null
         for command in commands.split(separator: ";") {
-            let words = command.split(separator: " ").map { Array($0.utf8) }
-            reply = AtomicCommand(words).apply(
+            let arguments = command.split(separator: " ").map { Array($0.utf8) }
+            reply = AtomicCommand(arguments).apply(
                 to: &value, AtomicCommand.Context(now: now, maxValueSize: 10_000))
         }
         return reply.text(brackets: false)
     }
 
     @Test(
-        "hashes",
+        "hash commands reply as in Redis",
         arguments: [
             ("hset a 1 b 2", "2"), ("hset a 1;hset a 2 b 3", "1"), ("hset a 1;hget a", "1"),
             ("hget a", "-"), ("hset a 1 b 2;hgetall", "a 1 b 2"), ("hset a 1;hmget a x", "1 -"),
@@ -50,7 +50,7 @@ struct CollectionTests {
     }
 
     @Test(
-        "lists",
+        "list commands reply as in Redis",
         arguments: [
             ("rpush a b c", "3"), ("rpush a b;lpush x y;lrange 0 -1", "y x a b"),
             ("rpush a b c;lpop", "a"), ("rpush a b c;rpop 2", "c b"), ("lpop", "-"),
@@ -69,7 +69,7 @@ struct CollectionTests {
     }
 
     @Test(
-        "sets",
+        "set commands reply as in Redis",
         arguments: [
             ("sadd a b a", "2"), ("sadd a b;sadd a", "0"), ("sadd a b;smembers", "a b"),
             ("sadd a b;srem a x", "1"), ("sadd a;srem a;type", "none"), ("sadd a;sismember a", "1"),
@@ -82,7 +82,7 @@ struct CollectionTests {
     }
 
     @Test(
-        "sorted sets",
+        "sorted set commands reply as in Redis",
         arguments: [
             ("zadd 2 b 1 a", "2"), ("zadd 2 b 1 a;zrange 0 -1", "a b"), ("zadd 1 a;zadd 2 a", "0"),
             ("zadd 1 a;zadd ch 2 a", "1"), ("zadd 1 a;zadd nx 2 a;zscore a", "1"),
@@ -108,7 +108,7 @@ struct CollectionTests {
     private static let tooMany = "ERR value is out of range, the minimum is -1048576"
 
     @Test(
-        "streams",
+        "stream commands reply as in Redis",
         arguments: [
             ("xadd * a 1", "1000000-0"), ("xadd * a 1;xadd * b 2", "1000000-1"),
             ("xadd 5-1 a 1;xadd 5-2 b 2 c 3;xrange - +", "5-1 a 1 5-2 b 2 c 3"),
@@ -129,43 +129,49 @@ struct CollectionTests {
     private static let exhausted =
         "ERR The stream has exhausted the last possible ID, unable to add more items"
 
-    @Test("commands one after the other do what each alone would, whatever is kept in between")
+    @Test("commands give the same results on a cached parsed value as on a re-encoded one")
     func together() {
         let names = [
             "hset hdel hincrby hget hgetall", "rpush lpush lpop lrem linsert lset ltrim lrange",
             "sadd srem spop smembers", "zadd zincrby zrem zpopmin zpopmax zrangebyscore zscore",
             "xadd xadd xdel xtrim xrange xlen",
         ].map { $0.split(separator: " ") }
-        let more = ["a", "b", "1", "2", "-1", "0", "*", "*", "before", "maxlen", "incr", "\t\n\\"]
-        var dice = SeededGenerator(seed: 12)
+        let argumentPool = [
+            "a", "b", "1", "2", "-1", "0", "*", "*", "before", "maxlen", "incr", "\t\n\\",
+        ]
+        var generator = SeededGenerator(seed: 12)
         for names in names {
-            var (kept, written) = (StoredValue?.none, StoredValue?.none)
+            var (cached, reencoded) = (StoredValue?.none, StoredValue?.none)
             var changes = 0
             for time in 0..<3_000 {
-                let name = String(names.randomElement(using: &dice)!)
-                let count = Int.random(in: 0...4, using: &dice)
-                let words = [name] + (0..<count).map { _ in more.randomElement(using: &dice)! }
-                let operation = AtomicCommand(words.map { Array($0.utf8) })
+                let name = String(names.randomElement(using: &generator)!)
+                let count = Int.random(in: 0...4, using: &generator)
+                let arguments =
+                    [name] + (0..<count).map { _ in argumentPool.randomElement(using: &generator)! }
+                let command = AtomicCommand(arguments.map { Array($0.utf8) })
                 let context = AtomicCommand.Context(
                     now: Self.now + .milliseconds(time), maxValueSize: 400)
-                let before = kept
-                let reply = operation.apply(to: &kept, context)
-                #expect(operation.apply(to: &written, context) == reply)
-                if kept != before { changes += 1 }
-                #expect(kept == written)
-                written = written.map { StoredValue($0.bytes, $0.contentType, expiry: $0.expiry) }
-                #expect(kept == written && kept?.bytes == written?.bytes)
-                let size = kept?.bytes.count ?? 0
-                #expect(kept?.parsed.map { $0.maxEncodedSize >= size } ?? true)
+                let before = cached
+                let reply = command.apply(to: &cached, context)
+                #expect(command.apply(to: &reencoded, context) == reply)
+                if cached != before { changes += 1 }
+                #expect(cached == reencoded)
+                reencoded = reencoded.map {
+                    StoredValue($0.bytes, $0.contentType, expiry: $0.expiry)
+                }
+                #expect(cached == reencoded && cached?.bytes == reencoded?.bytes)
+                let size = cached?.bytes.count ?? 0
+                #expect(cached?.parsed.map { $0.maxEncodedSize >= size } ?? true)
                 #expect(
-                    kept?.isLarger(than: size) != true && kept?.isLarger(than: size - 1) != false)
+                    cached?.isLarger(than: size) != true
+                        && cached?.isLarger(than: size - 1) != false)
             }
             #expect(changes > 20)
         }
     }
 
     @Test(
-        "a command for another kind of value changes nothing",
+        "a command on a value of another type fails with WRONGTYPE",
         arguments: [
             "set x;hget a", "set x;lpush a", "rpush a;sadd b", "sadd a;zadd 1 b", "hset a 1;get",
             "hset a 1;incr", "hset a 1;append x", "zadd 1 a;lrange 0 -1",
@@ -174,7 +180,7 @@ struct CollectionTests {
         #expect(Self.replies(commands).hasPrefix("WRONGTYPE"))
     }
 
-    @Test("what is kept is text, whatever the elements are")
+    @Test("the text encoding of a collection round-trips arbitrary bytes")
     func text() {
         let elements = [
             CollectionElement([9, 10, 92, 0, 255], [92, 116]), CollectionElement([], []),
@@ -195,7 +201,7 @@ struct CollectionTests {
     }
 
     @Test(
-        "single bits and numbers of some bits",
+        "bitmap and BITFIELD commands reply as in Redis",
         arguments: [
             ("setbit 7 1;get", "\u{1}"), ("setbit 100 1;strlen", "13"),
             ("setbit 7 1;setbit 7 0", "1"),
@@ -230,7 +236,7 @@ struct CollectionTests {
         "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but"
         + " i64 is."
 
-    @Test("what is picked at random is not always the same")
+    @Test("SRANDMEMBER picks every member with roughly equal frequency")
     func random() {
         let members = (0..<20).map { "m\($0)" }
         var value = StoredValue?.none

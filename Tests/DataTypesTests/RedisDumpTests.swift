@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineDataTypes
 
-@Suite("Values move between Redis and Grepvine")
+@Suite("DUMP and RESTORE payloads")
 struct RedisDumpTests {
     private static func bytes(_ text: String) -> [UInt8] {
         let digits = Array(text)
@@ -18,7 +18,7 @@ struct RedisDumpTests {
         }
     }
 
-    /// What DUMP of Valkey 9.1 answers.
+    /// DUMP replies from Valkey 9.1 in hexadecimal, each with its decoded type and value.
     private static let dumps: [(dump: String, value: String)] = [
         ("000568656c6c6f5000ac5816e7fb6647fe", "string hello"),
         ("00c1d2045000cfadc130dad03b19", "string 1234"),
@@ -43,29 +43,29 @@ struct RedisDumpTests {
         ),
     ]
 
-    @Test("what Valkey dumps is read", arguments: dumps)
+    @Test("payloads dumped by Valkey are decoded", arguments: dumps)
     func reads(_ dump: String, _ value: String) {
         #expect(Self.decode(Self.bytes(dump)) == value)
     }
 
-    /// With the version of the file and a right checksum behind it.
-    private static func sealed(_ content: [UInt8]) -> [UInt8] {
+    /// Appends the RDB version and a valid checksum to `content`.
+    private static func withFooter(_ content: [UInt8]) -> [UInt8] {
         var bytes = ByteWriter()
         bytes.write(raw: content + [7, 0])
         bytes.write(CRC64.checksum(bytes.bytes[...]))
         return bytes.bytes
     }
 
-    @Test("lists of older versions are read")
+    @Test("ziplist-encoded lists from older Redis versions are decoded")
     func ziplists() {
         let list: [UInt8] = [
             19, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 1, 0x61, 3, 0xf6, 2, 0xfe, 0xfb, 0xff,
         ]
-        #expect(Self.decode(Self.sealed([10, 19] + list)) == "list a\n5\n-5\n")
-        #expect(Self.decode(Self.sealed([14, 1, 19] + list)) == "list a\n5\n-5\n")
+        #expect(Self.decode(Self.withFooter([10, 19] + list)) == "list a\n5\n-5\n")
+        #expect(Self.decode(Self.withFooter([14, 1, 19] + list)) == "list a\n5\n-5\n")
     }
 
-    @Test("what is dumped here is read again, whatever the kind")
+    @Test("every type except streams round-trips through a dump")
     func roundTrips() throws {
         let values = [
             StoredValue(Array("plain".utf8)), StoredValue([]), StoredValue([0, 255, 10, 13]),
@@ -81,21 +81,21 @@ struct RedisDumpTests {
         #expect(RedisDump.encoded(StoredValue([], .stream)) == nil)
     }
 
-    @Test("what is damaged, cut or too long is refused, also with a right checksum")
-    func damage() {
-        var dice = SeededGenerator(seed: 3)
+    @Test("a bad checksum or oversized value is rejected, and corrupt content never crashes")
+    func corruption() {
+        var generator = SeededGenerator(seed: 3)
         for (dump, _) in Self.dumps {
             let content = Array(Self.bytes(dump).dropLast(10))
             for count in 1..<content.count {
-                _ = RedisDump.decode(Self.sealed(Array(content.prefix(count))), maxSize: 1000)
+                _ = RedisDump.decode(Self.withFooter(Array(content.prefix(count))), maxSize: 1000)
             }
             for _ in 0..<2_000 {
                 var changed = content
-                for _ in 0..<Int.random(in: 1...3, using: &dice) {
-                    let place = Int.random(in: changed.indices, using: &dice)
-                    changed[place] = UInt8.random(in: 0...255, using: &dice)
+                for _ in 0..<Int.random(in: 1...3, using: &generator) {
+                    let index = Int.random(in: changed.indices, using: &generator)
+                    changed[index] = UInt8.random(in: 0...255, using: &generator)
                 }
-                let value = RedisDump.decode(Self.sealed(changed), maxSize: 1000)
+                let value = RedisDump.decode(Self.withFooter(changed), maxSize: 1000)
                 #expect(value?.bytes.count ?? 0 <= 1000)
             }
             var broken = Self.bytes(dump)
@@ -105,14 +105,14 @@ struct RedisDumpTests {
         #expect(RedisDump.decode(Self.bytes(Self.dumps[2].dump), maxSize: 100) == nil)
     }
 
-    @Test("RESTORE writes over nothing unless it is told to, and can set an expiry")
+    @Test("RESTORE overwrites only with REPLACE and can set an expiry")
     func restore() {
         let dump = Self.bytes(Self.dumps[0].dump)
         let context = AtomicCommand.Context(now: WallTime(milliseconds: 50), maxValueSize: 1000)
-        func restore(_ value: inout StoredValue?, _ words: String...) -> String {
-            let lifetime = Array(words[0].utf8)
-            let options = words.dropFirst().map { Array($0.utf8) }
-            let restore = AtomicCommand([Array("restore".utf8), lifetime, dump] + options)
+        func restore(_ value: inout StoredValue?, _ arguments: String...) -> String {
+            let ttl = Array(arguments[0].utf8)
+            let options = arguments.dropFirst().map { Array($0.utf8) }
+            let restore = AtomicCommand([Array("restore".utf8), ttl, dump] + options)
             return restore.apply(to: &value, context).text()
         }
         var value: StoredValue?

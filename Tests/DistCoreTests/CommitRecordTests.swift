@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("What a program has decided to write")
+@Suite("Transaction commit records")
 struct CommitRecordTests {
     private static func record(_ key: Key, _ clock: UInt64) -> Record {
         Record(
@@ -10,7 +10,7 @@ struct CommitRecordTests {
             value: Array("value of \(key)".utf8))
     }
 
-    private static let whole = CommitRecord(
+    private static let sample = CommitRecord(
         id: CommitRecord.ID(
             partition: Partition(number: 1023), index: .max,
             ballot: Version(clock: HybridClock(rawValue: 9), origin: 3)),
@@ -19,16 +19,16 @@ struct CommitRecordTests {
             .tombstone("two", Version(clock: HybridClock(rawValue: 10), origin: 3)),
         ])
 
-    @Test("it is read as it was written")
+    @Test("a commit record round-trips through its encoding")
     func roundTrip() {
-        #expect(CommitRecord(decoding: Self.whole.encoded()) == Self.whole)
+        #expect(CommitRecord(decoding: Self.sample.encoded()) == Self.sample)
     }
 
-    @Test("its key lies in the partition that it names")
+    @Test("the key of a commit record maps to the partition in its ID")
     func keys() {
         for partition in Partition.all {
             let id = CommitRecord.ID(
-                partition: partition, index: 1, ballot: Self.whole.id.ballot)
+                partition: partition, index: 1, ballot: Self.sample.id.ballot)
             guard Partition(of: id.key) == partition else {
                 Issue.record("\(id.key) for \(partition)")
                 return
@@ -36,20 +36,20 @@ struct CommitRecordTests {
         }
     }
 
-    @Test("what is cut or changed is refused, or read as something else, and never more")
-    func damage() {
-        let bytes = Self.whole.encoded()
+    @Test("a truncated or corrupted commit record never decodes as the original")
+    func corruption() {
+        let bytes = Self.sample.encoded()
         for count in bytes.indices where count != 24 {
-            let cut = CommitRecord(decoding: Array(bytes.prefix(count)))
-            #expect(cut == nil || cut!.records.count < Self.whole.records.count)
+            let truncated = CommitRecord(decoding: Array(bytes.prefix(count)))
+            #expect(truncated == nil || truncated!.records.count < Self.sample.records.count)
         }
-        // Frames have checksums of their own, so those of records are not looked at.
-        let second = 28 + Self.whole.records[0].encoded().count + 4
+        // The decoder ignores record checksums, because frames have their own.
+        let second = 28 + Self.sample.records[0].encoded().count + 4
         let checksums = Set(28..<32).union(second..<second + 4)
-        for place in bytes.indices where !checksums.contains(place) {
-            var damaged = bytes
-            damaged[place] ^= 0x80
-            #expect(CommitRecord(decoding: damaged) != Self.whole, "at \(place)")
+        for index in bytes.indices where !checksums.contains(index) {
+            var corrupted = bytes
+            corrupted[index] ^= 0x80
+            #expect(CommitRecord(decoding: corrupted) != Self.sample, "at \(index)")
         }
     }
 }

@@ -1,7 +1,8 @@
 import GrepvineDistCore
 import Testing
 
-/// Random owners, replies in any order, repeated, late and lost: what must hold all the same.
+/// Checks coordinator invariants with random replica states and with reordered, duplicated, late
+/// and lost replies.
 @Suite("Coordinators under random replies")
 struct CoordinatorPropertyTests {
     private struct Message {
@@ -10,7 +11,7 @@ struct CoordinatorPropertyTests {
         let reply: WriteCoordinator.Reply
     }
 
-    /// What owners truly store, and the replies that they sent.
+    /// A model of the replicas: the versions that they store and their undelivered replies.
     private struct Replicas {
         var stored: [Version]
         var held: [Set<Version>]
@@ -18,16 +19,16 @@ struct CoordinatorPropertyTests {
 
         mutating func deliver(_ version: Version, using generator: inout SeededGenerator) {
             for owner in stored.indices {
-                let luck = Int.random(in: 0..<12, using: &generator)
-                let silence: WriteCoordinator.Reply? =
-                    switch luck {
+                let roll = Int.random(in: 0..<12, using: &generator)
+                let rejection: WriteCoordinator.Reply? =
+                    switch roll {
                     case 0: .unreachable
                     case 1: .overloaded
                     case 2: .notOwner(epoch: 3)
                     default: nil
                     }
-                if let silence {
-                    messages.append(Message(owner: owner, version: version, reply: silence))
+                if let rejection {
+                    messages.append(Message(owner: owner, version: version, reply: rejection))
                     continue
                 }
                 let reply: WriteCoordinator.Reply
@@ -42,19 +43,21 @@ struct CoordinatorPropertyTests {
                 } else {
                     reply = .superseded(stored[owner])
                 }
-                let heard = Message(owner: owner, version: version, reply: reply)
-                switch luck {
+                let message = Message(owner: owner, version: version, reply: reply)
+                switch roll {
                 case 3: messages.append(Message(owner: owner, version: version, reply: .lost))
                 case 4: break
-                case 5, 6: messages += [heard, heard, heard]
-                default: messages.append(heard)
+                case 5, 6: messages += [message, message, message]
+                default: messages.append(message)
                 }
             }
             messages.shuffle(using: &generator)
         }
     }
 
-    @Test("a write ends at most once, and truly", arguments: 0..<400 as Range<UInt64>)
+    @Test(
+        "a write finishes exactly once, with an outcome that matches the replicas",
+        arguments: 0..<400 as Range<UInt64>)
     func writes(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let count = Int.random(in: 1...5, using: &generator)
@@ -67,15 +70,17 @@ struct CoordinatorPropertyTests {
             held: Array(repeating: [], count: count))
         var write = WriteCoordinator(owners: nodes(count), level: level, version: version(10, 7))
         var sent: Set<Version> = [write.version]
-        var ends: [WriteCoordinator.Outcome] = []
-        func take(_ step: WriteCoordinator.Step) {
+        var outcomes: [WriteCoordinator.Outcome] = []
+        func handle(_ step: WriteCoordinator.Step) {
             switch step {
             case .wait: break
-            case .storeLocally: Issue.record("this node is no owner")
-            case .finish(let outcome): ends.append(outcome)
+            case .storeLocally:
+                Issue.record("the coordinator is not an owner and must not store locally")
+            case .finish(let outcome): outcomes.append(outcome)
             case .retry(let above):
-                #expect(ends.isEmpty)
-                // No read can have returned what is written anew (W2).
+                #expect(outcomes.isEmpty)
+                // A write is retried with a new version only if no read can have returned the old
+                // one (W2).
                 let holders = replicas.held.count { $0.contains(write.version) }
                 #expect(level == .one || holders < Consistency.quorum.repliesNeeded(of: count))
                 let next = Version(
@@ -87,31 +92,31 @@ struct CoordinatorPropertyTests {
         }
         replicas.deliver(write.version, using: &generator)
         while let message = replicas.messages.popLast() {
-            take(
+            handle(
                 write.receive(
                     message.reply, from: node(message.owner), attempt: message.version))
             let holders = replicas.held.count { $0.contains(write.version) }
             #expect(write.holders.count <= holders)
         }
-        take(write.fail())
-        #expect(ends.count == 1)
-        take(write.fail())
-        #expect(ends.count == 1)
+        handle(write.fail())
+        #expect(outcomes.count == 1)
+        handle(write.fail())
+        #expect(outcomes.count == 1)
         let holders = { (version: Version) in replicas.held.count { $0.contains(version) } }
-        switch ends.first {
+        switch outcomes.first {
         case .written(let version, let acks):
             #expect(acks >= max(1, level.repliesNeeded(of: count)))
             #expect(replicas.stored.count { $0 >= version } >= acks)
-        case .failed(let shortfall) where shortfall.isDefinite:
+        case .failed(let quorumFailure) where quorumFailure.isDefinite:
             #expect(sent.allSatisfy { holders($0) == 0 })
             #expect(write.missing.isEmpty)
         case .failed: break
-        case .conflict, nil: Issue.record("\(String(describing: ends.first))")
+        case .conflict, nil: Issue.record("\(String(describing: outcomes.first))")
         }
     }
 
     @Test(
-        "a read at QUORUM or ALL never misses what a quorum held",
+        "a QUORUM or ALL read never misses a version that a quorum held",
         arguments: 0..<600 as Range<UInt64>)
     func reads(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
@@ -119,56 +124,56 @@ struct CoordinatorPropertyTests {
         let level = Consistency.allCases.randomElement(using: &generator) ?? .quorum
         var stored = (0..<count).map { _ in Int.random(in: 0...3, using: &generator) }
         let recovering = (0..<count).map { _ in Int.random(in: 0..<8, using: &generator) == 0 }
-        // What a quorum held before the owners in recovery lost it.
+        // The newest version that a quorum held before the recovering owners lost their data.
         let sorted = stored.sorted(by: >)
         let acknowledged = sorted[max(1, Consistency.quorum.repliesNeeded(of: count)) - 1]
         for owner in 0..<count where recovering[owner] && Bool.random(using: &generator) {
             stored[owner] = 0
         }
         var read = ReadCoordinator(owners: nodes(count), level: level)
-        var ends: [ReadCoordinator.Outcome] = []
+        var outcomes: [ReadCoordinator.Outcome] = []
         enum Pending {
-            case ask(ReadCoordinator.ReplicaRequest)
+            case request(ReadCoordinator.ReplicaRequest)
             case writeBack(Version, NodeID)
         }
-        var pending = read.start().map(Pending.ask)
-        func take(_ step: ReadCoordinator.Step) {
+        var pending = read.start().map(Pending.request)
+        func handle(_ step: ReadCoordinator.Step) {
             switch step {
             case .wait: break
-            case .send(let asks): pending += asks.map(Pending.ask)
-            case .readRepair(let answer, let owners):
-                #expect(answer.record(of: "k") != nil)
-                pending += owners.map { Pending.writeBack(answer.version, $0) }
-            case .finish(let outcome): ends.append(outcome)
+            case .send(let requests): pending += requests.map(Pending.request)
+            case .readRepair(let reply, let owners):
+                #expect(reply.record(of: "k") != nil)
+                pending += owners.map { Pending.writeBack(reply.version, $0) }
+            case .finish(let outcome): outcomes.append(outcome)
             }
         }
         while !pending.isEmpty {
-            let place = Int.random(in: 0..<pending.count, using: &generator)
-            let luck = Int.random(in: 0..<10, using: &generator)
-            switch pending.remove(at: place) {
-            case .ask(let ask):
-                let owner = Int(ask.owner.low)
-                guard luck > 1 else {
-                    if luck == 0 { take(read.receive(.unreachable, from: ask.owner)) }
+            let index = Int.random(in: 0..<pending.count, using: &generator)
+            let roll = Int.random(in: 0..<10, using: &generator)
+            switch pending.remove(at: index) {
+            case .request(let request):
+                let owner = Int(request.owner.low)
+                guard roll > 1 else {
+                    if roll == 0 { handle(read.receive(.unreachable, from: request.owner)) }
                     continue
                 }
-                let answer = Self.answer(stored[owner], ask.wantsValue, recovering[owner])
-                take(read.receive(answer, from: ask.owner))
-                if luck > 7 { take(read.receive(answer, from: ask.owner)) }
-                if luck > 8, let hedge = read.hedge() { pending.append(.ask(hedge)) }
+                let reply = Self.makeReply(stored[owner], request.wantsValue, recovering[owner])
+                handle(read.receive(reply, from: request.owner))
+                if roll > 7 { handle(read.receive(reply, from: request.owner)) }
+                if roll > 8, let hedge = read.hedge() { pending.append(.request(hedge)) }
             case .writeBack(let version, let owner):
-                guard luck > 1 else {
-                    if luck == 0 { take(read.repairCompleted(version, on: owner, .failed)) }
+                guard roll > 1 else {
+                    if roll == 0 { handle(read.repairCompleted(version, on: owner, .failed)) }
                     continue
                 }
                 stored[Int(owner.low)] = max(
                     stored[Int(owner.low)], Int(version.clock.rawValue))
-                take(read.repairCompleted(version, on: owner, .held))
+                handle(read.repairCompleted(version, on: owner, .held))
             }
         }
-        take(read.timeOut())
-        #expect(ends.count == 1)
-        guard let end = ends.first else { return }
+        handle(read.timeOut())
+        #expect(outcomes.count == 1)
+        guard let end = outcomes.first else { return }
         let found: Int
         switch end {
         case .failed: return
@@ -183,8 +188,8 @@ struct CoordinatorPropertyTests {
         #expect(stored.count { $0 >= found } >= level.repliesNeeded(of: count))
     }
 
-    /// Version 0 is absence, 2 a tombstone, all others values.
-    private static func answer(_ clock: Int, _ whole: Bool, _ isRecovering: Bool)
+    /// Builds a replica's reply: clock 0 means absent, 2 a tombstone, and any other a value.
+    private static func makeReply(_ clock: Int, _ withValue: Bool, _ isRecovering: Bool)
         -> ReplicaReadReply
     {
         switch clock {
@@ -193,7 +198,7 @@ struct CoordinatorPropertyTests {
         default:
             ReplicaReadReply(
                 Record(key: "k", version: version(clock), value: [1]),
-                at: WallTime(milliseconds: 0), withValue: whole, isRecovering: isRecovering)
+                at: WallTime(milliseconds: 0), withValue: withValue, isRecovering: isRecovering)
         }
     }
 }

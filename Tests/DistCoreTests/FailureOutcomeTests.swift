@@ -32,11 +32,11 @@ struct FailureOutcomeTests {
 
     @Test("a write that fails only for lack of memory names the node and the limit")
     func memoryLimit() {
-        let shortfall = QuorumFailure(
+        let quorumFailure = QuorumFailure(
             code: .overloaded, level: .quorum, reached: 0, needed: 1, owners: 1,
             missing: [node(0)], isDefinite: true, version: .zero, outOfMemory: [node(0)])
         #expect(
-            shortfall.failure { _ in "a" }.message
+            quorumFailure.failure { _ in "a" }.message
                 == "node a reached its memory or disk limit (--max-memory); nothing was written")
     }
 }

@@ -4,9 +4,9 @@ import Testing
 @Suite("Hedging (R3)")
 struct HedgingTests {
     @Test(
-        "the tail rests near the 95th percentile of the latest answers",
+        "the tail latency estimate converges near the 95th percentile of recent replies",
         arguments: [
-            // The fastest answer and the width of an even spread, in microseconds.
+            // The minimum latency and the width of a uniform distribution, in microseconds.
             (2_000, 1_000), (2_000, 20_000), (100_000, 50_000),
         ])
     func tail(_ fastest: Int, _ width: Int) {
@@ -21,7 +21,7 @@ struct HedgingTests {
         #expect((0.035...0.065).contains(Double(beyond) / 20_000))
     }
 
-    @Test("the tail is never below a millisecond, and follows a peer that becomes slow")
+    @Test("the tail latency estimate stays between 1 ms and 10 s and rises for a slow peer")
     func bounds() {
         var tail = TailLatencyEstimator()
         for _ in 0..<2000 { tail.record(.microseconds(30)) }
@@ -32,7 +32,7 @@ struct HedgingTests {
         #expect(tail.value <= .seconds(10))
     }
 
-    @Test("one read in twenty may be hedged in the long run, ten at once after a quiet time")
+    @Test("the hedge budget allows one read in twenty, with a burst of ten")
     func budget() {
         var budget = HedgeBudget()
         let atOnce = (0..<100).filter { _ in budget.tryAcquire() }.count

@@ -13,7 +13,7 @@ struct KeyringTests {
         try #require(Keyring(number: number, keys: keys, primary: primary))
     }
 
-    @Test("a rotation adds, uses and removes, each step one version higher (S6)")
+    @Test("each step of a key rotation (add, use, remove) increments the version (S6)")
     func rotation() throws {
         var ring = try Self.ring([Self.a], Self.a, number: 0)
         for (operation, keys, primary) in [
@@ -30,7 +30,7 @@ struct KeyringTests {
         }
     }
 
-    @Test("what is so already changes nothing, and may be said again")
+    @Test("adding an existing key or using the current primary key changes nothing")
     func repetition() throws {
         let ring = try Self.ring([Self.a, Self.b], Self.a)
         for operation in [KeyringChange.Operation.add(Self.b), .use(Self.a)] {
@@ -39,8 +39,8 @@ struct KeyringTests {
         }
     }
 
-    @Test("a change is refused with its reason, and the primary key cannot be removed")
-    func refusals() throws {
+    @Test("an invalid change, such as removing the primary key, is rejected with its reason")
+    func rejections() throws {
         let full = try Self.ring([Self.a, Self.b, Self.c], Self.b)
         let cases: [(KeyringChange.Operation, [String], KeyringChangeError)] = [
             (.add(Self.d), [], .full), (.use(Self.d), [], .noSuchKey(Self.d)),
@@ -48,13 +48,13 @@ struct KeyringTests {
             (.use(Self.a), ["n2"], .unconfirmed(["n2"])),
             (.remove(Self.a), ["n2", "n3"], .unconfirmed(["n2", "n3"])),
         ]
-        for (operation, unconfirmed, refusal) in cases {
+        for (operation, unconfirmed, rejection) in cases {
             let change = KeyringChange(operation, expectedVersion: full.version)
-            #expect(throws: refusal) { try full.changed(by: change, unconfirmed: unconfirmed) }
+            #expect(throws: rejection) { try full.changed(by: change, unconfirmed: unconfirmed) }
         }
     }
 
-    @Test("force goes on without confirmation, and over nothing else")
+    @Test("a forced change skips member confirmation but cannot remove the primary key")
     func force() throws {
         let ring = try Self.ring([Self.a, Self.b], Self.a)
         let use = KeyringChange(.use(Self.b), expectedVersion: ring.version, isForced: true)
@@ -65,7 +65,7 @@ struct KeyringTests {
         }
     }
 
-    @Test("a change of another version is refused, so a recorded one cannot be played again (S6)")
+    @Test("a change for another keyring version is rejected, which prevents replay (S6)")
     func replay() throws {
         let ring = try Self.ring([Self.a], Self.a, number: 0)
         let change = KeyringChange(.add(Self.b), expectedVersion: ring.version)
@@ -73,14 +73,14 @@ struct KeyringTests {
         #expect(throws: KeyringChangeError.versionMismatch) {
             try next.changed(by: change, unconfirmed: [])
         }
-        // Equal numbers are not enough.
+        // A different keyring with the same version number is rejected too.
         let other = try Self.ring([Self.c], Self.c, number: 0)
         #expect(throws: KeyringChangeError.versionMismatch) {
             try other.changed(by: change, unconfirmed: [])
         }
     }
 
-    @Test("rings that were changed at the same time have one order everywhere")
+    @Test("concurrently changed keyrings have distinct, totally ordered versions")
     func order() throws {
         let left = try Self.ring([Self.a, Self.b], Self.a)
         let right = try Self.ring([Self.a, Self.c], Self.a)
@@ -92,22 +92,22 @@ struct KeyringTests {
             try Self.ring([Self.d], Self.d, number: 6).version > max(left.version, right.version))
     }
 
-    @Test("no ring is empty, too full, doubled or without its primary")
+    @Test("a keyring needs one to three distinct keys, including its primary key")
     func invalid() {
         for keys in [[], [Self.b], [Self.a, Self.a], [Self.a, Self.b, Self.c, Self.d]] {
             #expect(Keyring(number: 1, keys: keys, primary: Self.a) == nil)
         }
     }
 
-    @Test("two rings share what seals if they can, else the newest common key, else none")
-    func common() throws {
+    @Test("the shared key is the primary key if possible, else the newest common key")
+    func sharedKey() throws {
         let ring = try Self.ring([Self.a, Self.b, Self.c], Self.b)
         #expect(ring.sharedKey(with: [Self.a, Self.b]) == Self.b)
         #expect(ring.sharedKey(with: [Self.a, Self.c]) == Self.c)
         #expect(ring.sharedKey(with: [Self.d]) == nil)
     }
 
-    @Test("the name of a key is eight hexadecimal digits, both ways")
+    @Test("a key ID round-trips through eight hexadecimal digits")
     func names() {
         for number in [UInt32(0), 1, 0xdead_beef, .max] {
             let name = KeyID(rawValue: number)

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("The digest of a partition")
+@Suite("Partition digests")
 struct PartitionDigestTests {
     private static let records: [(Key, Version)] = (0..<64).map { index in
         let clock = HybridClock(rawValue: UInt64(index % 7) << 16)
@@ -14,29 +14,29 @@ struct PartitionDigestTests {
         return digest
     }
 
-    @Test("the order of arrival does not matter", arguments: 0..<8 as Range<UInt64>)
-    func orderless(seed: UInt64) {
+    @Test("a digest does not depend on insertion order", arguments: 0..<8 as Range<UInt64>)
+    func orderIndependence(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let shuffled = Self.records.shuffled(using: &generator)
         #expect(Self.digest(shuffled) == Self.digest(Self.records))
     }
 
-    @Test("removing what was added leads back, through every carry")
+    @Test("removing a record restores the previous digest, including carries")
     func removal() {
         var digest = PartitionDigest.empty
-        var trail: [PartitionDigest] = []
+        var history: [PartitionDigest] = []
         for (key, version) in Self.records {
-            trail.append(digest)
+            history.append(digest)
             digest.add(key: key.bytes.span.bytes, version: version)
         }
         for (key, version) in Self.records.reversed() {
             digest.remove(key: key.bytes.span.bytes, version: version)
-            #expect(digest == trail.popLast())
+            #expect(digest == history.popLast())
         }
         #expect(digest == .empty)
     }
 
-    @Test("replacing is removing the old version and adding the new one")
+    @Test("replacing a version equals removing the old one and adding the new one")
     func replacement() {
         let (key, old) = Self.records[3]
         let new = Version(clock: HybridClock(rawValue: 99), origin: 5)
@@ -47,7 +47,7 @@ struct PartitionDigestTests {
         #expect(replaced == Self.digest(other))
     }
 
-    @Test("a difference in one bit of key, clock or origin shows in both halves")
+    @Test("flipping one bit of key, clock or origin changes both halves of the fingerprint")
     func sensitivity() {
         let key: [UInt8] = Array("a key of some length, beyond sixteen".utf8)
         let version = Version(clock: HybridClock(rawValue: 0x1234_5678), origin: 42)
@@ -73,9 +73,9 @@ struct PartitionDigestTests {
     @Test("a fingerprint is the same on every machine and in every release")
     func golden() {
         let version = Version(clock: HybridClock(rawValue: 0x0102_0304_0506_0708), origin: 9)
-        let print = PartitionDigest.fingerprint(
+        let fingerprint = PartitionDigest.fingerprint(
             key: Array("grepvine".utf8).span.bytes, version: version)
-        #expect(print.low == 0xea16_9d9f_1cd4_b49a)
-        #expect(print.high == 0xd360_3135_dc94_657c)
+        #expect(fingerprint.low == 0xea16_9d9f_1cd4_b49a)
+        #expect(fingerprint.high == 0xd360_3135_dc94_657c)
     }
 }

@@ -2,31 +2,33 @@ import Testing
 
 @testable import GrepvineDistCore
 
-@Suite("Reconciliation of two sets")
+@Suite("Set reconciliation")
 struct ReconciliationTests {
-    /// Two sets with so many entries in common and so many on either side alone.
+    /// Generates two shuffled sets with `common` shared entries and the given numbers of exclusive
+    /// ones.
     private static func sets(
-        common: Int, ours: Int, theirs: Int, _ dice: inout SeededGenerator
+        common: Int, ours: Int, theirs: Int, _ generator: inout SeededGenerator
     ) -> (ours: [UInt64], theirs: [UInt64], onlyOurs: [UInt64], onlyTheirs: [UInt64]) {
-        let shared = (0..<common).map { _ in dice.next() }
-        let left = (0..<ours).map { _ in dice.next() }
-        let right = (0..<theirs).map { _ in dice.next() }
+        let shared = (0..<common).map { _ in generator.next() }
+        let left = (0..<ours).map { _ in generator.next() }
+        let right = (0..<theirs).map { _ in generator.next() }
         return (
-            (shared + left).shuffled(using: &dice), (shared + right).shuffled(using: &dice),
+            (shared + left).shuffled(using: &generator),
+            (shared + right).shuffled(using: &generator),
             left.sorted(), right.sorted()
         )
     }
 
     @Test(
-        "symbols tell exactly what each side lacks, and few are needed (A2)",
+        "a small number of coded symbols yields the exact set difference (A2)",
         arguments: [
             (0, 1, 0), (500, 0, 0), (500, 1, 0), (500, 0, 1), (500, 3, 4), (2000, 40, 10),
             (300, 0, 700), (1000, 500, 500),
         ])
     func decode(common: Int, ours: Int, theirs: Int) {
-        var dice = SeededGenerator(seed: UInt64(common + ours * 3 + theirs * 7))
+        var generator = SeededGenerator(seed: UInt64(common + ours * 3 + theirs * 7))
         for _ in 0..<5 {
-            let sets = Self.sets(common: common, ours: ours, theirs: theirs, &dice)
+            let sets = Self.sets(common: common, ours: ours, theirs: theirs, &generator)
             var encoder = SketchEncoder(sets.theirs)
             var decoder = SketchDecoder(sets.ours)
             let step = max(1, (ours + theirs) / 16)
@@ -42,33 +44,35 @@ struct ReconciliationTests {
         }
     }
 
-    @Test("symbols are the same whether they are made at once or a few at a time")
+    @Test("coded symbols are the same whether generated at once or incrementally")
     func rateless() {
-        var dice = SeededGenerator(seed: 3)
-        let entries = (0..<300).map { _ in dice.next() }
-        var whole = SketchEncoder(entries)
-        whole.extend(to: 500)
-        var parts = SketchEncoder(entries.reversed())
-        for count in [1, 2, 7, 8, 100, 99, 499, 500] { parts.extend(to: count) }
-        #expect(parts.symbols == whole.symbols)
+        var generator = SeededGenerator(seed: 3)
+        let entries = (0..<300).map { _ in generator.next() }
+        var atOnce = SketchEncoder(entries)
+        atOnce.extend(to: 500)
+        var incremental = SketchEncoder(entries.reversed())
+        for count in [1, 2, 7, 8, 100, 99, 499, 500] { incremental.extend(to: count) }
+        #expect(incremental.symbols == atOnce.symbols)
     }
 
-    @Test("made-up symbols end, and claim no entry twice")
+    @Test("decoding forged symbols terminates and reports no entry twice")
     func hostile() {
-        var dice = SeededGenerator(seed: 4)
+        var generator = SeededGenerator(seed: 4)
         for _ in 0..<300 {
-            let own = (0..<Int.random(in: 0...40, using: &dice)).map { _ in dice.next() }
+            let own = (0..<Int.random(in: 0...40, using: &generator)).map { _ in generator.next() }
             var decoder = SketchDecoder(own)
             for _ in 0..<4 {
-                let symbols = (0..<Int.random(in: 1...60, using: &dice)).map { _ -> CodedSymbol in
-                    // Half of them look like one entry.
-                    let sum = dice.next() % 4 == 0 ? 7 : dice.next()
-                    let isSingle = dice.next() % 2 == 0
+                let symbols = (0..<Int.random(in: 1...60, using: &generator)).map {
+                    _ -> CodedSymbol in
+                    // Half of the symbols have a valid checksum and a count of one, so they look
+                    // decodable.
+                    let sum = generator.next() % 4 == 0 ? 7 : generator.next()
+                    let isSingle = generator.next() % 2 == 0
                     return CodedSymbol(
                         sum: sum,
                         checksum: isSingle
                             ? CodedSymbol.checksum(sum) : UInt32(truncatingIfNeeded: sum),
-                        count: isSingle ? 1 : Int64(bitPattern: dice.next()))
+                        count: isSingle ? 1 : Int64(bitPattern: generator.next()))
                 }
                 decoder.add(symbols)
             }
@@ -77,11 +81,11 @@ struct ReconciliationTests {
         }
     }
 
-    @Test("symbols come back as they went, and no part of them does")
+    @Test("coded symbols round-trip, and a truncated encoding is rejected")
     func codec() {
-        var dice = SeededGenerator(seed: 5)
+        var generator = SeededGenerator(seed: 5)
         for count in [0, 1, 2, 50] {
-            var encoder = SketchEncoder((0..<200).map { _ in dice.next() })
+            var encoder = SketchEncoder((0..<200).map { _ in generator.next() })
             encoder.extend(to: 3 + count)
             var symbols = Array(encoder.symbols[3...])
             if count > 1 {
@@ -100,20 +104,20 @@ struct ReconciliationTests {
         }
     }
 
-    @Test("two ascending lists give what only one of them has")
+    @Test("the difference of two sorted lists has the entries exclusive to each")
     func lists() {
-        var dice = SeededGenerator(seed: 6)
+        var generator = SeededGenerator(seed: 6)
         for _ in 0..<50 {
             let sets = Self.sets(
-                common: Int.random(in: 0...30, using: &dice),
-                ours: Int.random(in: 0...5, using: &dice),
-                theirs: Int.random(in: 0...5, using: &dice), &dice)
+                common: Int.random(in: 0...30, using: &generator),
+                ours: Int.random(in: 0...5, using: &generator),
+                theirs: Int.random(in: 0...5, using: &generator), &generator)
             let parts = ReconciliationPlan.difference(sets.ours.sorted(), sets.theirs.sorted())
             #expect(parts.ours == sets.onlyOurs && parts.theirs == sets.onlyTheirs)
         }
     }
 
-    @Test("a plan asks for ever more symbols, and for the list when that is shorter")
+    @Test("a plan requests more symbols each round, or the full list when that is smaller")
     func plan() {
         #expect(ReconciliationPlan.next(ours: 255, theirs: 9000, sent: 0) == .list)
         #expect(ReconciliationPlan.next(ours: 100_000, theirs: 10, sent: 0) == .list)
@@ -123,7 +127,7 @@ struct ReconciliationTests {
                 == .symbols(140))
         #expect(
             ReconciliationPlan.next(ours: 8000, theirs: 8000, sent: 0, expected: .max)
-                == .symbols(2800), "no more than a quarter is expected")
+                == .symbols(2800), "the expected difference is capped at a quarter of the entries")
         var sent = 0
         var rounds = 0
         while case .symbols(let count) = ReconciliationPlan.next(
@@ -137,7 +141,7 @@ struct ReconciliationTests {
     }
 
     @Test(
-        "of partitions that differ most have one difference, and the more of them the more",
+        "the estimated number of differences grows with the number of differing partitions",
         arguments: [(0, 0), (1, 1), (10, 10), (100, 105), (640, 1000), (1024, 2800)])
     func expectation(_ differing: Int, _ expected: Int) {
         let found = ReconciliationPlan.expectedDifferences(differing: differing, of: 1024)
@@ -151,7 +155,7 @@ struct ReconciliationTests {
         }
     }
 
-    @Test("a tree differs in its root, in one branch and in the leaf of what differs (A1)")
+    @Test("a changed partition changes the Merkle root, one branch and one leaf (A1)")
     func tree() {
         let first = Self.tree(salt: 1)
         #expect(first.root == Self.tree(salt: 1).root)
@@ -171,27 +175,27 @@ struct ReconciliationTests {
     }
 
     @Test(
-        "pauses double to ten minutes while nothing differs, and are short again after a difference"
+        "the anti-entropy interval doubles up to ten minutes and resets on a difference"
     )
     func pace() {
-        var pace = AntiEntropySchedule(minInterval: .seconds(10))
+        var schedule = AntiEntropySchedule(minInterval: .seconds(10))
         var now = Instant.start
-        var pauses: [Duration] = []
+        var intervals: [Duration] = []
         for jitter in 0..<12 as Range<UInt64> {
-            pace.recordInSync(now: now, jitter: jitter &* 0x9e37_79b9_7f4a_7c15 >> 1)
-            pauses.append(pace.next - now)
-            now = pace.next
+            schedule.recordInSync(now: now, jitter: jitter &* 0x9e37_79b9_7f4a_7c15 >> 1)
+            intervals.append(schedule.next - now)
+            now = schedule.next
         }
-        #expect(pauses[0] >= .milliseconds(7500) && pauses[0] <= .milliseconds(12_500))
-        #expect(pauses[11] >= .seconds(450) && pauses[11] <= .seconds(750))
-        pace.recordInSync(now: now, jitter: 0)
-        pace.expedite(now + .seconds(1))
-        #expect(pace.next == now + .seconds(1))
-        pace.recordDifference(now: now, jitter: 0)
-        #expect(pace.next - now <= .milliseconds(12_500))
+        #expect(intervals[0] >= .milliseconds(7500) && intervals[0] <= .milliseconds(12_500))
+        #expect(intervals[11] >= .seconds(450) && intervals[11] <= .seconds(750))
+        schedule.recordInSync(now: now, jitter: 0)
+        schedule.expedite(now + .seconds(1))
+        #expect(schedule.next == now + .seconds(1))
+        schedule.recordDifference(now: now, jitter: 0)
+        #expect(schedule.next - now <= .milliseconds(12_500))
     }
 
-    @Test("a budget lets as many bytes through as it says")
+    @Test("the rate limiter admits the configured number of bytes per second")
     func budget() {
         var budget = ByteRateLimiter(bytesPerSecond: 1000, now: .start)
         var now = Instant.start

@@ -1,10 +1,10 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("Slots")
+@Suite("Hash slots")
 struct SlotTests {
     @Test(
-        "are those of Redis Cluster",
+        "keys map to the same slots as in Redis Cluster",
         arguments: [
             ("123456789", 0x31C3), ("foo", 12182), ("bar", 5061), ("", 0), ("a", 15495),
             ("hello", 866),
@@ -14,7 +14,7 @@ struct SlotTests {
     }
 
     @Test(
-        "follow the hash tag",
+        "only the hash tag is hashed if a key has one",
         arguments: [
             ("{user1000}.following", "user1000"), ("{user1000}.followers", "user1000"),
             ("foo{bar}{zap}", "bar"), ("foo{{bar}}zap", "{bar"), ("a{b", "a{b"),
@@ -26,7 +26,7 @@ struct SlotTests {
     }
 
     @Test(
-        "agree with the definition bit by bit for every length", arguments: 0..<20 as Range<UInt64>)
+        "slots match a bitwise CRC16 for every key length", arguments: 0..<20 as Range<UInt64>)
     func reference(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         for length in 0..<70 {
@@ -37,7 +37,7 @@ struct SlotTests {
         }
     }
 
-    @Test("sixteen in a row are one partition")
+    @Test("sixteen consecutive slots form one partition")
     func partitions() {
         for number in 0..<UInt16(Slot.count) {
             #expect(Slot(number: number).partition.number == number / 16)
@@ -46,7 +46,7 @@ struct SlotTests {
 
     private static func reference(_ text: String) -> UInt16 { reference(Array(text.utf8)) }
 
-    /// Polynomial division, one bit at a time.
+    /// Computes the slot with a reference CRC16 that processes one bit at a time.
     private static func reference(_ bytes: [UInt8]) -> UInt16 {
         var crc: UInt16 = 0
         for byte in bytes {

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("A topology")
+@Suite("Topology")
 struct TopologyTests {
     private static let members = (0..<5).map { member($0 * 2, zone: "z\($0 % 2)") }
 
@@ -10,12 +10,12 @@ struct TopologyTests {
     ) -> Topology? {
         Topology(
             cluster: "c", clusterID: node(99), epoch: 4, replicas: replicas, members: members,
-            ownerTable: table ?? formed(members, replicas: replicas).ownerTable)
+            ownerTable: table ?? initialTopology(members, replicas: replicas).ownerTable)
     }
 
-    @Test("answers who owns what the same way from either side", arguments: [1, 2, 3, 5, 7])
+    @Test("ownership lookups by member and by partition agree", arguments: [1, 2, 3, 5, 7])
     func ownership(replicas: Int) {
-        let topology = formed(Self.members, replicas: replicas)
+        let topology = initialTopology(Self.members, replicas: replicas)
         #expect(topology.ownersPerPartition == min(replicas, 5))
         for member in Self.members {
             let owned = topology.partitions(ownedBy: member.id)
@@ -28,9 +28,9 @@ struct TopologyTests {
         }
     }
 
-    @Test("finds members by id, and nobody else")
+    @Test("a lookup by ID finds members and no other nodes")
     func positions() {
-        let topology = formed(Self.members)
+        let topology = initialTopology(Self.members)
         for number in -1...11 {
             let isMember = number >= 0 && number % 2 == 0 && number < 10
             let id = NodeID(high: 7, low: UInt64(bitPattern: Int64(number)))
@@ -41,7 +41,7 @@ struct TopologyTests {
         #expect(topology.partitions(ownedBy: node(1)).isEmpty)
     }
 
-    @Test("is not made of parts that contradict each other")
+    @Test("an inconsistent member list or owner table is rejected")
     func validity() throws {
         let table = try #require(Self.checked()?.ownerTable)
         #expect(Self.checked(members: Self.members.reversed(), table: table) == nil)
@@ -56,7 +56,7 @@ struct TopologyTests {
         #expect(Self.checked(table: broken) == nil)
     }
 
-    @Test("has a digest that every field changes")
+    @Test("changing the cluster name, the epoch or any member field changes the digest")
     func digests() throws {
         let base = try #require(Self.checked())
         var digests = [base.digest]
@@ -84,9 +84,9 @@ struct TopologyTests {
         #expect(base.digest == 3_434_637_608_928_330_408)
     }
 
-    @Test("covers every slot exactly once in its ranges", arguments: [1, 2, 3, 4, 20])
+    @Test("the slot ranges cover every slot exactly once", arguments: [1, 2, 3, 4, 20])
     func slotRanges(count: Int) {
-        let topology = formed((0..<count).map { member($0) })
+        let topology = initialTopology((0..<count).map { member($0) })
         var next = 0
         for range in topology.slotRanges() {
             #expect(Int(range.first.number) == next)

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@Suite("The clock of a node")
+@Suite("Hybrid logical clock")
 struct VersionClockTests {
     private static func wall(_ milliseconds: Int64) -> WallTime {
         WallTime(milliseconds: milliseconds)
@@ -11,7 +11,7 @@ struct VersionClockTests {
         HybridClock(rawValue: HybridClock(wall(milliseconds)).rawValue + counter)
     }
 
-    @Test("only goes up, whatever the wall clock does (V1)")
+    @Test("versions increase even when the wall clock goes backwards (V1)")
     func monotonic() {
         var clock = VersionClock(origin: 4)
         var last = Version.zero
@@ -24,7 +24,7 @@ struct VersionClockTests {
         }
     }
 
-    @Test("stamps above everything seen, also when seen from the future (V1)")
+    @Test("a new version exceeds every observed timestamp, even a future one (V1)")
     func lamport() {
         var clock = VersionClock(origin: 2)
         let newer = clock.observe(Self.clock(1_400, 9), at: Self.wall(1_000))
@@ -36,7 +36,7 @@ struct VersionClockTests {
         #expect(clock.latest == Self.clock(1_400, 10))
     }
 
-    @Test("borrows a millisecond when the counter is full and never wraps (V1)")
+    @Test("a counter overflow carries into the milliseconds and never wraps (V1)")
     func overflow() {
         var clock = VersionClock(origin: 2)
         var last = clock.next(at: Self.wall(1_000))
@@ -47,20 +47,20 @@ struct VersionClockTests {
     }
 
     @Test(
-        "refuses and counts stamps from more than half a second ahead (V3)",
+        "a timestamp more than 500 ms ahead is rejected and counted (V3)",
         arguments: [(499, 0, true), (500, 0, true), (500, 65_535, true), (501, 0, false)])
-    func skew(ahead: Int64, counter: UInt64, isTaken: Bool) {
+    func skew(ahead: Int64, counter: UInt64, isAccepted: Bool) {
         var clock = VersionClock(origin: 2)
         let before = clock.next(at: Self.wall(10_000)).clock
-        let stamp = Self.clock(10_000 + ahead, counter)
-        let taken = clock.observe(stamp, at: Self.wall(10_000))
-        #expect(taken == isTaken)
-        #expect(clock.rejectedCount == (isTaken ? 0 : 1))
-        #expect(clock.latest == (isTaken ? stamp : before))
+        let timestamp = Self.clock(10_000 + ahead, counter)
+        let accepted = clock.observe(timestamp, at: Self.wall(10_000))
+        #expect(accepted == isAccepted)
+        #expect(clock.rejectedCount == (isAccepted ? 0 : 1))
+        #expect(clock.latest == (isAccepted ? timestamp : before))
     }
 
-    @Test("a refused stamp is taken when its time has come")
-    func patience() {
+    @Test("a rejected timestamp is accepted once the wall clock catches up")
+    func acceptedLater() {
         var clock = VersionClock(origin: 2)
         let early = clock.observe(Self.clock(2_000), at: Self.wall(1_000))
         #expect(!early)
@@ -68,7 +68,7 @@ struct VersionClockTests {
         #expect(inTime)
     }
 
-    @Test("stamps above a floor, unless the floor is too far ahead (W2, V3)")
+    @Test("a new version exceeds a given floor, unless the floor is too far ahead (W2, V3)")
     func floor() {
         var clock = VersionClock(origin: 2)
         let floor = Version(clock: Self.clock(1_300, 7), origin: .max)
@@ -79,7 +79,7 @@ struct VersionClockTests {
         #expect(beyond == nil)
     }
 
-    @Test("a clock that was set back is no stranger to its own past (V3)")
+    @Test("a clock that was set back accepts timestamps below its own latest one (V3)")
     func setBack() {
         var clock = VersionClock(origin: 2)
         _ = clock.next(at: Self.wall(60_000))
@@ -88,18 +88,18 @@ struct VersionClockTests {
         #expect(clock.rejectedCount == 0)
     }
 
-    @Test("the end of time stays the end of time")
+    @Test("extreme wall times saturate, and the maximum timestamp is rejected")
     func farFuture() {
         #expect(HybridClock(Self.wall(.max)).rawValue == UInt64.max << 16)
         #expect(HybridClock(Self.wall(.min)).rawValue == 0)
         var clock = VersionClock(origin: 2)
-        let isTaken = clock.observe(HybridClock(rawValue: .max), at: Self.wall(1_000))
-        #expect(!isTaken)
+        let isAccepted = clock.observe(HybridClock(rawValue: .max), at: Self.wall(1_000))
+        #expect(!isAccepted)
         let next = clock.next(at: Self.wall(1_000)).clock
         #expect(next == Self.clock(1_000))
     }
 
-    @Test("a version is read back from its text, and from no other text")
+    @Test("a version round-trips through its text form, and malformed text is rejected")
     func text() {
         for version in [version(0, 0), version(1, .max), version(123_456, 42)] {
             #expect(Version(version.description) == version)
@@ -114,7 +114,7 @@ struct VersionClockTests {
         }
     }
 
-    @Test("versions order by clock, then origin, above zero")
+    @Test("versions are ordered by clock, then by origin, with zero first")
     func order() {
         let versions = [
             Version.zero, version(0, 1), version(1, 1), version(1, 2), version(2, 0),

@@ -2,13 +2,13 @@ import GrepvineDistCore
 import GrepvineEngine
 import Testing
 
-@Suite("The time of the cluster")
+@Suite("Cluster time")
 struct ClusterTimeTests {
-    /// One member among others whose clocks are moved by hand.
+    /// A cluster member whose own clock and peer clocks are set by the test.
     private struct Member {
         var time: ClusterTime
         private var instant = Instant(nanoseconds: 5_000_000_000)
-        /// How far the own clock and those of the others are ahead of true time.
+        /// The offsets of the local clock and the peer clocks from true time.
         var own: Duration
         var others: [Duration]
 
@@ -20,60 +20,63 @@ struct ClusterTimeTests {
             time.members = others.count + 1
         }
 
-        private var truth: WallTime { Self.epoch + (instant - Instant(nanoseconds: 5_000_000_000)) }
-
-        /// How far the time that it goes by is ahead of true time.
-        mutating func error() -> Duration {
-            time.corrected(EventTime(instant: instant, wall: truth + own)).wall - truth
+        private var trueTime: WallTime {
+            Self.epoch + (instant - Instant(nanoseconds: 5_000_000_000))
         }
 
-        /// Seconds pass, in each of which all others answer what time it is.
-        mutating func pass(_ seconds: Int, isHeard: Bool = true) {
+        /// Returns the offset of the member's cluster time from true time.
+        mutating func error() -> Duration {
+            time.corrected(EventTime(instant: instant, wall: trueTime + own)).wall - trueTime
+        }
+
+        /// Advances time by `seconds`, recording a clock reading from every peer each second.
+        mutating func pass(_ seconds: Int, peersReply: Bool = true) {
             for _ in 0..<seconds {
                 instant = instant + .seconds(1)
                 _ = error()
-                for (number, ahead) in others.enumerated() where isHeard {
+                for (number, ahead) in others.enumerated() where peersReply {
                     time.recordReading(
-                        ClusterTime.ClockReading(wall: truth + ahead, clusterTime: nil),
+                        ClusterTime.ClockReading(wall: trueTime + ahead, clusterTime: nil),
                         of: node(number), sentAt: instant, at: instant)
                 }
                 time.evaluate(at: instant)
             }
         }
 
-        /// The node stands still between its question and the answers, which are from before.
-        mutating func standStill(for span: Duration) {
-            let (asked, then) = (instant, truth)
+        /// Pauses the node after it sends its clock requests, so the replies are stale when it
+        /// reads them.
+        mutating func pause(for span: Duration) {
+            let (sentAt, then) = (instant, trueTime)
             instant = instant + span
             for (number, ahead) in others.enumerated() {
                 time.recordReading(
                     ClusterTime.ClockReading(wall: then + ahead, clusterTime: then + ahead),
-                    of: node(number), sentAt: asked, at: instant)
+                    of: node(number), sentAt: sentAt, at: instant)
             }
             time.evaluate(at: instant)
         }
     }
 
-    @Test("an answer that waited for a node that stood still tells it no wrong time (V3)")
-    func lateAnswers() {
+    @Test("clock replies that were queued during a pause do not skew cluster time (V3)")
+    func lateReplies() {
         var member = Member(own: .seconds(2), others: [.zero, .zero])
-        member.standStill(for: .seconds(3))
-        #expect(!member.time.isKnown, "better none than one that is wrong")
+        member.pause(for: .seconds(3))
+        #expect(!member.time.isKnown, "stale readings must leave the time unknown")
         member.pass(2)
         #expect(member.time.isKnown && member.error().magnitude < .milliseconds(100))
-        member.standStill(for: .seconds(3))
+        member.pause(for: .seconds(3))
         #expect(member.error().magnitude < .milliseconds(100))
     }
 
     @Test(
-        "a clock that is wrong by any amount is not followed while the others agree (V3)",
+        "a wrong local clock is ignored while the peer clocks agree (V3)",
         arguments: [Duration.seconds(1), .seconds(7200), .seconds(-3600), .seconds(864_000)])
     func wrong(_ step: Duration) {
         var member = Member(others: [.zero, .milliseconds(50)])
         member.pass(2)
         #expect(member.time.isKnown)
         member.own = step
-        #expect(member.error().magnitude < .milliseconds(100), "not for a moment")
+        #expect(member.error().magnitude < .milliseconds(100), "the step is corrected immediately")
         member.pass(100)
         #expect(member.error().magnitude < .milliseconds(100))
         #expect((member.time.skew - step).magnitude < .milliseconds(100))
@@ -82,7 +85,7 @@ struct ClusterTimeTests {
         #expect(member.error() == .zero)
     }
 
-    @Test("a clock that runs fast is followed for a fifth of a second and no further")
+    @Test("cluster time follows a fast local clock by at most 200 ms")
     func drift() {
         var member = Member(others: [.zero, .zero])
         member.pass(2)
@@ -93,7 +96,7 @@ struct ClusterTimeTests {
         }
     }
 
-    @Test("a step of most clocks is followed once it has lasted")
+    @Test("cluster time follows a step of most clocks once the step persists")
     func commonStep() {
         var member = Member(others: [.zero, .zero])
         member.pass(2)
@@ -103,22 +106,22 @@ struct ClusterTimeTests {
         #expect(member.error() == .zero)
         (member.own, member.others) = (.zero, [.zero, .zero])
         member.pass(2)
-        #expect(member.error() == .zero, "a short mistake of all clocks expires nothing")
+        #expect(member.error() == .zero, "a brief step of all clocks must not expire keys")
         (member.own, member.others) = (hour, [hour, hour])
         member.pass(15)
         #expect(member.error() == hour)
     }
 
-    @Test("cut off from all others, a member does not begin to believe its own clock")
+    @Test("an isolated member does not fall back to its own wrong clock")
     func partition() {
         var member = Member(others: [.zero, .zero])
         member.pass(2)
         member.own = .seconds(3600)
-        member.pass(600, isHeard: false)
+        member.pass(600, peersReply: false)
         #expect(member.error() == .zero)
     }
 
-    @Test("a member that starts with a wrong clock takes the time from one that knows it")
+    @Test("a member that boots with a wrong clock adopts a peer's cluster time")
     func start() {
         var member = Member(own: .seconds(500), others: [.zero, .zero])
         #expect(!member.time.isKnown)
@@ -130,7 +133,7 @@ struct ClusterTimeTests {
         #expect(member.error() == .zero)
     }
 
-    @Test("two new clocks that differ: the earlier one, on both sides")
+    @Test("two new members whose clocks differ both choose the earlier clock")
     func pair() {
         for (own, other) in [(0, 60), (60, 0)] {
             var member = Member(own: .seconds(own), others: [.seconds(other)])
@@ -139,7 +142,7 @@ struct ClusterTimeTests {
         }
     }
 
-    @Test("alone, a step is believed after a minute")
+    @Test("a single node accepts a clock step after one minute")
     func alone() {
         var member = Member(others: [])
         member.pass(2)

@@ -2,9 +2,9 @@ import GrepvineDistCore
 import GrepvineEngine
 import Testing
 
-@Suite("Deadlines far apart")
+@Suite("Timer wheel with sparse deadlines")
 struct DeadlineOrderTests {
-    @Test("the next one is found across gaps and around the wheel", arguments: [0, 63, 8000])
+    @Test("the next deadline is found across gaps and wraparound", arguments: [0, 63, 8000])
     func gaps(start: Int) throws {
         let now = Instant.start + .milliseconds(start)
         var deadlines = TimerWheel<Int>(startingAt: now, tick: .milliseconds(1))

@@ -6,7 +6,7 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("A node that lets go of values for room")
+@Suite("Eviction on one node")
 struct EvictionTests {
     private let test = TestNode {
         $0.limits.maxMemory = 4 << 20
@@ -23,8 +23,8 @@ struct EvictionTests {
         key.bytes.withUnsafeBytes { test.node.store.evictionLimit(of: $0, Partition(of: key)) }
     }
 
-    /// As another owner says it, of the same partition or not.
-    private func say(_ key: Key, _ version: Version, from peer: NodeID) -> Bool {
+    /// Delivers an eviction notice for `key` from `peer`, which need not own the partition.
+    private func sendEvictionNotice(_ key: Key, _ version: Version, from peer: NodeID) -> Bool {
         var bytes: [UInt8] = []
         key.bytes.withUnsafeBytes { EvictionNotice.append($0, version, to: &bytes) }
         return bytes.withUnsafeBytes { bytes in
@@ -36,59 +36,59 @@ struct EvictionTests {
         Version(clock: HybridClock(TestNode.start + .milliseconds(milliseconds)), origin: 3)
     }
 
-    @Test("writes go on past the limit, and INFO, CONFIG and the metrics say why (E1)")
+    @Test("writes succeed at the memory limit; INFO, CONFIG and metrics report eviction (E1)")
     func filling() throws {
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         let value = String(repeating: "x", count: 1000)
         for key in 0..<12_000 {
-            #expect(try face.value("SET k\(key) \(value)") == .simple("OK"))
-            if key % 10 == 0 { #expect(try face.value("GET k0").text == value) }
+            #expect(try client.value("SET k\(key) \(value)") == .simple("OK"))
+            if key % 10 == 0 { #expect(try client.value("GET k0").text == value) }
         }
         #expect(test.metrics.overloaded == 0)
-        #expect(try face.value("GET k1") == .null)
-        let info = try face.value("INFO").text ?? ""
+        #expect(try client.value("GET k1") == .null)
+        let info = try client.value("INFO").text ?? ""
         #expect(info.contains("maxmemory_policy:s3fifo"))
         let evicted = try #require(metric("evictions_total{reason=\"limit\"}"))
         #expect(info.contains("evicted_keys:\(evicted)\r\n"))
         #expect(evicted + test.node.store.liveKeys == 12_000)
         #expect(try #require(metric("memory_allocated_bytes")) <= 4 << 20 + 1 << 17)
         #expect(try #require(metric("memory_bytes_per_key")) > 1000)
-        #expect(try face.value("CONFIG GET maxmemory-policy") == config("s3fifo"))
+        #expect(try client.value("CONFIG GET maxmemory-policy") == config("s3fifo"))
     }
 
     private func config(_ policy: String) -> RESPValue {
         .array([.bulk(Array("maxmemory-policy".utf8)), .bulk(Array(policy.utf8))])
     }
 
-    @Test("a delete of what went leaves a tombstone: some owner may hold it still (E1)")
+    @Test("deleting an evicted key writes a tombstone, as another owner may hold it (E1)")
     func delete() throws {
-        let face = TestFace(test)
-        #expect(try face.value("SET k v") == .simple("OK"))
-        #expect(say("k", version(100), from: test.node.id))
-        #expect(try face.value("GET k") == .null)
-        #expect(try face.value("DEL k") == .integer(0))
+        let client = TestRedisClient(test)
+        #expect(try client.value("SET k v") == .simple("OK"))
+        #expect(sendEvictionNotice("k", version(100), from: test.node.id))
+        #expect(try client.value("GET k") == .null)
+        #expect(try client.value("DEL k") == .integer(0))
         #expect(test.node.store.statistics.tombstones == 1)
     }
 
-    @Test("what strangers say, and what is stamped too far ahead, changes nothing (V3)")
-    func strangers() throws {
-        let face = TestFace(test)
-        #expect(try face.value("SET k v") == .simple("OK"))
-        #expect(say("k", version(100), from: NodeID(high: 5, low: 5)))
-        #expect(say("k", version(60_000), from: test.node.id))
+    @Test("eviction notices from non-owners or with future timestamps are ignored (V3)")
+    func ignoredNotices() throws {
+        let client = TestRedisClient(test)
+        #expect(try client.value("SET k v") == .simple("OK"))
+        #expect(sendEvictionNotice("k", version(100), from: NodeID(high: 5, low: 5)))
+        #expect(sendEvictionNotice("k", version(60_000), from: test.node.id))
         #expect(limit(of: "k") == nil)
-        #expect(try face.value("GET k").text == "v")
+        #expect(try client.value("GET k").text == "v")
     }
 
-    @Test("a copy of what went is refused, and its sender is to let go of it, too (E1)")
+    @Test("a copy of an evicted version is rejected and its sender is told to evict it (E1)")
     func copies() throws {
-        #expect(say("k", version(-5), from: test.node.id))
+        #expect(sendEvictionNotice("k", version(-5), from: test.node.id))
         let old = Record(key: "k", version: version(-9), value: [1])
         let new = Record(key: "k", version: version(-4), value: [2])
-        #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, &$1) }.isRefusal)
-        let refused = try #require(copy(old))
-        #expect(refused.accepted == 0 && refused.isComplete)
-        let notice = refused.evictionNotices.withUnsafeBytes {
+        #expect(test.node.withReplica { $0.merge(old.encoded(), expected: nil, &$1) }.isRejection)
+        let rejected = try #require(copy(old))
+        #expect(rejected.accepted == 0 && rejected.isComplete)
+        let notice = rejected.evictionNotices.withUnsafeBytes {
             EvictionNotice.first(of: $0)?.version
         }
         #expect(notice == old.version)
@@ -98,12 +98,13 @@ struct EvictionTests {
         #expect(limit(of: "k") == nil)
     }
 
-    @Test("an older delete than what went comes as a copy, and is no answer to its writer (E1, W2)")
+    @Test("a delete older than the eviction is merged as a copy but not acknowledged (E1, W2)")
     func outlivedDelete() throws {
-        #expect(say("k", version(-5), from: test.node.id))
+        #expect(sendEvictionNotice("k", version(-5), from: test.node.id))
         let delete = Record.tombstone("k", version(-9))
         #expect(try #require(copy(delete)).accepted == 1)
-        #expect(test.node.withReplica { $0.merge(delete.encoded(), expected: nil, &$1) }.isRefusal)
+        #expect(
+            test.node.withReplica { $0.merge(delete.encoded(), expected: nil, &$1) }.isRejection)
         let later = Record.tombstone("k", version(-2))
         #expect(
             test.node.withReplica { $0.merge(later.encoded(), expected: nil, &$1) } == .accepted)
@@ -111,9 +112,9 @@ struct EvictionTests {
             test.node.withReplica { $0.merge(later.encoded(), expected: nil, &$1) } == .accepted)
     }
 
-    @Test("what was settled after a key went for room is what an owner answers with (E1, T4)")
-    func settledLater() {
-        #expect(say("k", version(-500), from: test.node.id))
+    @Test("a read reports the stable point once it passes the evicted version (E1, T4)")
+    func stablePointAfterEviction() {
+        #expect(sendEvictionNotice("k", version(-500), from: test.node.id))
         let partition = Partition(of: "k")
         let answer = { [test] in
             Array("k".utf8).withUnsafeBytes {
@@ -124,7 +125,7 @@ struct EvictionTests {
         var horizons = test.node.replica.horizons
         horizons.reset(partition, above: version(-5).clock)
         test.node.replica.restoreHorizon(horizons.entry(of: partition))
-        // Another owner may hold a value from between the two, which was deleted.
+        // Another owner may hold a deleted value dated between the eviction and the stable point.
         #expect(answer() == .absent(stablePoint: version(-5).clock))
     }
 
@@ -140,5 +141,5 @@ struct EvictionTests {
 }
 
 extension WriteCoordinator.Reply {
-    fileprivate var isRefusal: Bool { if case .belowHorizon = self { true } else { false } }
+    fileprivate var isRejection: Bool { if case .belowHorizon = self { true } else { false } }
 }

@@ -5,21 +5,21 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("When memory is full")
+@Suite("A node at its memory limit")
 struct FullMemoryTests {
-    private static let question = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"
+    private static let readinessRequest = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"
 
-    @Test("the log says so once a minute, and /readyz while it lasts; reads go on (E1)")
-    func told() throws {
+    @Test("full memory is logged once a minute and shown by /readyz; reads still work (E1)")
+    func reported() throws {
         let test = TestNode { $0.limits.maxMemory = 4 << 20 }
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         let value = String(repeating: "v", count: 50_000)
         var written = 0
-        while written < 1000, face.call("SET", "k\(written)", value) == "+OK\r\n" { written += 1 }
+        while written < 1000, client.call("SET", "k\(written)", value) == "+OK\r\n" { written += 1 }
         try #require(written < 1000)
         var lines = 0
         for _ in 0..<150 {
-            #expect(face.call("SET", "more", value).hasPrefix("-OOM "))
+            #expect(client.call("SET", "more", value).hasPrefix("-OOM "))
             test.advance(.seconds(1))
             lines += test.effects.count {
                 guard case .log(let event) = $0, event.name == "memory-full" else { return false }
@@ -27,16 +27,16 @@ struct FullMemoryTests {
             }
         }
         #expect(lines == 3)
-        let session = TestHTTP(test)
-        #expect(session.send(Self.question).contains("ok, but memory is full"))
-        #expect(try face.value("GET k0").text == value)
-        for key in 0..<10 { _ = face.call("DEL", "k\(key)") }
+        let session = TestHTTPClient(test)
+        #expect(session.send(Self.readinessRequest).contains("ok, but memory is full"))
+        #expect(try client.value("GET k0").text == value)
+        for key in 0..<10 { _ = client.call("DEL", "k\(key)") }
         test.advance(.seconds(15))
-        #expect(!session.send(Self.question).contains("memory"))
+        #expect(!session.send(Self.readinessRequest).contains("memory"))
     }
 
-    @Test("an owner that has no room is left in peace, and is not taken for slow (E1)")
-    func leftInPeace() throws {
+    @Test("a coordinator backs off from a full owner and does not report it as slow (E1)")
+    func backsOff() throws {
         let test = TestNode { $0.seeds = [Address(host: "h2", port: 1)] }
         let others = (2...3).map { NodeID(high: $0, low: $0) }
         let members = ([test.node.id] + others).map { id in
@@ -62,24 +62,24 @@ struct FullMemoryTests {
                 test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
             }
         }
-        let isAnswered = test.effects.contains {
+        let hasReplied = test.effects.contains {
             if case .reply(.written, id) = $0 { true } else { false }
         }
-        #expect(isAnswered)
-        var again = 0
+        #expect(hasReplied)
+        var resends = 0
         for _ in 0..<50 {
             test.advance(.milliseconds(100))
-            again += Self.writes(of: test).count
+            resends += Self.writes(of: test).count
         }
-        // As a hint, after a pause, and not every half second.
-        #expect((1...4).contains(again))
+        // The write is resent as a hint with backoff, not every 500 ms.
+        #expect((1...4).contains(resends))
         let slow = test.effects.contains {
             if case .log(let event) = $0 { event.name == "peer-slow" } else { false }
         }
         #expect(!slow)
     }
 
-    /// Frames with writes for others since the last call.
+    /// Returns the peer and request ID of each write frame sent since the last call.
     private static func writes(of test: TestNode) -> [(NodeID, UInt64)] {
         var found: [(NodeID, UInt64)] = []
         for peer in test.node.peers.all {

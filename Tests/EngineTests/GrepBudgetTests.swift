@@ -6,68 +6,69 @@ import Testing
 @testable import GrepvineScan
 @testable import NodeTestSupport
 
-@Suite("Budgets of a grep")
+@Suite("Grep budgets")
 struct GrepBudgetTests {
     private static func node(
         _ configure: (inout NodeConfiguration) -> Void = { _ in }
     ) -> TestNode {
         let test = TestNode(configure)
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         for number in 10..<60 {
             let text = (0..<600).map { "line \($0) with a needle \(number)" }
-            #expect(face.call("SET", "k\(number)", text.joined(separator: "\n")) == "+OK\r\n")
+            #expect(client.call("SET", "k\(number)", text.joined(separator: "\n")) == "+OK\r\n")
         }
         return test
     }
 
     @Test(
-        "a node looks at no more bytes than it may, and names all that it did not finish (G3)",
+        "a search stops at its byte limit and reports the unfinished partitions (G3)",
         arguments: [300_000, nil],
         [
             ("needle", .lines), ("n[e]+dle \\d", .lines), ("needle", .lineCounts),
             ("[0-9]$", .lineCounts),
         ] as [(String, GrepQuery.Output)])
-    func bytes(_ asked: Int?, _ what: (pattern: String, output: GrepQuery.Output)) throws {
-        let test = Self.node { if asked == nil { $0.limits.maxSearchBytes = 300_000 } }
-        var query = GrepQuery(what.pattern)
-        (query.output, query.maxBytes) = (what.output, asked)
-        let answer = try test.grep(query)
-        #expect(answer.summary.reasons == [.bytes])
-        #expect(!answer.summary.isComplete)
-        #expect(answer.summary.missing.count == Partition.count)
-        #expect(answer.summary.cursor == nil)
-        #expect((300_000..<300_000 + (256 << 10)).contains(Int(answer.summary.bytesSearched)))
-        // What it found until then is there, and of no document only a part.
-        #expect((5..<45).contains(answer.hits.count), "\(answer.hits.count)")
-        #expect(answer.hits.allSatisfy { $0.matchingLines == 600 })
-        #expect(answer.hits.map(\.key) == answer.hits.map(\.key).sorted())
+    func bytes(_ queryLimit: Int?, _ search: (pattern: String, output: GrepQuery.Output)) throws {
+        let test = Self.node { if queryLimit == nil { $0.limits.maxSearchBytes = 300_000 } }
+        var query = GrepQuery(search.pattern)
+        (query.output, query.maxBytes) = (search.output, queryLimit)
+        let result = try test.grep(query)
+        #expect(result.summary.reasons == [.bytes])
+        #expect(!result.summary.isComplete)
+        #expect(result.summary.missing.count == Partition.count)
+        #expect(result.summary.cursor == nil)
+        #expect((300_000..<300_000 + (256 << 10)).contains(Int(result.summary.bytesSearched)))
+        // The hits found before the limit are returned, each for an entire document.
+        #expect((5..<45).contains(result.hits.count), "\(result.hits.count)")
+        #expect(result.hits.allSatisfy { $0.matchingLines == 600 })
+        #expect(result.hits.map(\.key) == result.hits.map(\.key).sorted())
         #expect(test.metrics.grep.searchesOutOfBytes == 1)
         #expect(test.metrics.grep.incomplete == [0, 0, 1, 0, 0])
     }
 
-    @Test("enough bytes are as good as no bound")
+    @Test("a byte limit that is not reached does not affect the result")
     func enough() throws {
         let test = Self.node { $0.limits.maxSearchBytes = 50 << 20 }
         var query = GrepQuery("needle")
         query.maxBytes = 2 << 20
-        let answer = try test.grep(query)
-        #expect(answer.summary.isComplete && answer.hits.count == 50)
+        let result = try test.grep(query)
+        #expect(result.summary.isComplete && result.hits.count == 50)
     }
 
-    @Test("what is looked at in the order of keys ends at a key")
+    @Test("a search in key order that reaches its byte limit returns a prefix of the hits")
     func walk() throws {
-        let bench = SearchBench(segmentSize: 1 << 20, unitSize: 8192)
+        let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192)
         for number in 0..<4000 {
             let words = (0..<200).map { "word\((number * 7 + $0 * 13) % 500)" }
-            bench.set(Key("k\(number * 7919 % 4000)/x"), Array(words.joined(separator: "\n").utf8))
+            fixture.set(
+                Key("k\(number * 7919 % 4000)/x"), Array(words.joined(separator: "\n").utf8))
         }
-        bench.indexAll()
-        let snapshot = bench.snapshot(withIndex: true)
+        fixture.indexAll()
+        let snapshot = fixture.snapshot(withIndex: true)
         var query = GrepQuery("word1\\d")
         query.limit = 4000
-        let all = try SearchBench.run(query, snapshot).hits
+        let all = try SearchFixture.run(query, snapshot).hits
         query.maxBytes = 100_000
-        let (hits, last) = try SearchBench.report(query, snapshot)
+        let (hits, last) = try SearchFixture.report(query, snapshot)
         #expect(last.state == .byteLimitReached)
         #expect((1..<200).contains(hits.count))
         #expect(hits.map(\.key) == all.prefix(hits.count).map(\.key))
@@ -75,67 +76,67 @@ struct GrepBudgetTests {
     }
 
     @Test(
-        "pages of so many bytes are the one long answer (G1, G3)",
+        "pages limited by reply size concatenate to the unpaged result (G1, G3)",
         arguments: [1, 30_000, 100_000, 1_000_000])
-    func answers(_ most: Int) throws {
+    func replies(_ maxBytes: Int) throws {
         let test = Self.node()
         var query = GrepQuery("needle \\d+")
-        let whole = try test.grep(query).hits
-        query.maxReplyBytes = most
+        let unpaged = try test.grep(query).hits
+        query.maxReplyBytes = maxBytes
         var hits: [DocumentHit] = []
         repeat {
             let page = try test.grep(query)
             #expect(page.summary.isComplete)
             #expect(page.summary.limitReached == (page.summary.cursor != nil))
             let size = page.hits.reduce(0) { $0 + $1.size }
-            #expect(size <= most || page.hits.count == 1, "\(size)")
+            #expect(size <= maxBytes || page.hits.count == 1, "\(size)")
             hits += page.hits
             query.cursor = page.summary.cursor
         } while query.cursor != nil && hits.count < 100
-        #expect(hits == whole && whole.count == 50)
+        #expect(hits == unpaged && unpaged.count == 50)
     }
 
-    @Test("when time is over a cursor goes on behind what was returned (G1, G3)")
+    @Test("after a timeout the cursor resumes behind the last returned hit (G1, G3)")
     func time() throws {
         let test = Self.node()
         let query = GrepQuery("needle \\d+")
-        let whole = try test.grep(query).hits
+        let unpaged = try test.grep(query).hits
         let id = RequestID(session: 5, number: 1)
-        var answers: [GrepBatch] = []
+        var replies: [GrepBatch] = []
         func take(searching: Bool) {
             while !test.node.effects.isEmpty {
                 let effects = test.node.effects
                 test.node.effects = []
                 for effect in effects {
-                    if case .reply(.hits(let batch), id) = effect { answers.append(batch) }
+                    if case .reply(.hits(let batch), id) = effect { replies.append(batch) }
                     if searching { _ = test.search(effect) }
                 }
             }
         }
         test.node.handle(.request(.grep(query), id, deadline: .seconds(1)), at: test.now)
         take(searching: true)
-        let first = try #require(answers.last)
+        let first = try #require(replies.last)
         #expect((1..<50).contains(first.hits.count) && first.summary == nil)
-        // From here on the search thread stands still.
-        while answers.last?.summary == nil {
+        // From here on the search thread makes no progress.
+        while replies.last?.summary == nil {
             test.node.handle(
                 .request(.grepNext(stream: first.stream), id, deadline: nil), at: test.now)
             take(searching: false)
-            if answers.last?.hits.isEmpty != false || answers.count > 40 { break }
+            if replies.last?.hits.isEmpty != false || replies.count > 40 { break }
         }
         test.advance(.seconds(2))
         take(searching: false)
-        let summary = try #require(answers.last?.summary)
+        let summary = try #require(replies.last?.summary)
         #expect(summary.reasons == [.deadline] && summary.missing.count == Partition.count)
         var rest = query
         let cursor = try #require(summary.cursor)
         rest.cursor = cursor
-        let returned = answers.flatMap(\.hits)
-        #expect(returned + (try test.grep(rest).hits) == whole)
+        let returned = replies.flatMap(\.hits)
+        #expect(returned + (try test.grep(rest).hits) == unpaged)
         #expect(!test.hasOpenGreps)
     }
 
-    @Test("time that is over before the first hit leaves no cursor")
+    @Test("a timeout before the first hit returns no cursor")
     func noTime() throws {
         let test = Self.node()
         let id = RequestID(session: 5, number: 1)
@@ -152,25 +153,25 @@ struct GrepBudgetTests {
         #expect(summary.first?.missing.count == Partition.count)
     }
 
-    @Test("a search beyond those that a node takes is refused, and that is no empty answer (W6)")
+    @Test("a search over the concurrency limit fails instead of returning no hits (W6)")
     func overloaded() throws {
         let test = Self.node { $0.limits.maxConcurrentSearches = 1 }
-        let http = TestHTTP(test)
+        let http = TestHTTPClient(test)
         http.feed(Array("GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
         #expect(http.isStreaming && test.hasOpenGreps)
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         #expect(
-            face.call("GREP", "needle", "FILES").hasPrefix(
+            client.call("GREP", "needle", "FILES").hasPrefix(
                 "-OOM all replicas have reached their limit"))
-        #expect(TestHTTP(test).get("/v1/grep?pattern=x").status == 503)
+        #expect(TestHTTPClient(test).get("/v1/grep?pattern=x").status == 503)
         #expect(test.metrics.grep.searchesRejected == 2)
         #expect(test.metrics.grep.incomplete == [0, 0, 0, 2, 0])
         http.close()
-        #expect(face.call("GREP", "needle", "FILES").hasPrefix("*2\r\n*50\r\n"))
+        #expect(client.call("GREP", "needle", "FILES").hasPrefix("*2\r\n*50\r\n"))
     }
 
-    @Test("an owner that refuses at once ends nothing that others were to be asked")
-    func refusedAtOnce() throws {
+    @Test("an immediate rejection by one owner does not cancel the other searches")
+    func rejectedImmediately() throws {
         let test = Self.node { $0.limits.maxConcurrentSearches = 0 }
         let partitions = Partition.all.map { $0 }
         let halves = [
@@ -191,13 +192,13 @@ struct GrepBudgetTests {
             guard case .reply(.failure(let failure), _) = effect else { return nil }
             return failure
         }
-        // The other half went to this node as well, and neither was lost on the way.
+        // The other half was also routed to this node, so both rejections are counted.
         #expect(failures.map(\.code) == [.overloaded])
         #expect(test.metrics.grep.searchesRejected == 2)
     }
 
-    @Test("when time is over, what was found and has no certain place is named as missing (G2)")
-    func unplaced() {
+    @Test("at the deadline, partitions with hits not yet ordered are reported missing (G2)")
+    func unorderedHits() {
         let halves = [Partition.all.prefix(512), Partition.all.suffix(512)].map {
             PartitionSet(Array($0))
         }
@@ -212,13 +213,13 @@ struct GrepBudgetTests {
         }
         let hit = DocumentHit(key: "k", version: .zero, matchingLines: 1)
         stream.receive(GrepBatchMessage(number: 0, .complete, hits: [hit]), from: 0, now: .start)
-        #expect(stream.take() == [], "the other one may have an earlier key")
+        #expect(stream.take() == [], "the other owner may return an earlier key")
         stream.stop()
         #expect(stream.take() == [] && stream.isDone)
         #expect(stream.finalSummary().missing.count == Partition.count)
     }
 
-    @Test("parts that an owner refuses for two reasons both go to others, whoever answers at once")
+    @Test("unavailable and stale partitions are both retried, even if one retry fails at once")
     func twoReasons() throws {
         let test = Self.node { $0.limits.maxConcurrentSearches = 0 }
         let peer = NodeID(high: .max, low: 1)
@@ -236,22 +237,22 @@ struct GrepBudgetTests {
         test.node.greps.streams[9] = stream
         test.node.greps.streamIDBySearch[5] = 9
         test.node.effects = []
-        let refusals = SkippedPartitions(unavailable: halves[0], stale: halves[1])
+        let skipped = SkippedPartitions(unavailable: halves[0], stale: halves[1])
         test.change {
             $0.greps.onGrepBatch(
-                GrepBatchMessage(number: 0, .complete, skipped: refusals), of: 5, &$0.context,
+                GrepBatchMessage(number: 0, .complete, skipped: skipped), of: 5, &$0.context,
                 $0.replica)
         }
-        // Both were asked of this node, which runs as many searches as it may.
+        // Both halves were retried on this node, which is at its search limit.
         #expect(test.metrics.grep.searchesRejected == 2)
     }
 
-    @Test("a document whose lines fit no frame is cut, and others are searched (G3)")
+    @Test("a document whose hits exceed a frame is truncated and the search continues (G3)")
     func longDocument() throws {
         let test = TestNode()
         let value = String(repeating: "a", count: 5_700_000)
         for (key, value) in [("a", "a"), ("b", value), ("c", "a")] {
-            #expect(TestFace(test).call("SET", key, value) == "+OK\r\n")
+            #expect(TestRedisClient(test).call("SET", key, value) == "+OK\r\n")
         }
         var query = GrepQuery("a")
         let lines = try test.grep(query)
@@ -263,16 +264,16 @@ struct GrepBudgetTests {
         #expect(counts.hits.map(\.matches) == [1, 5_700_000, 1] && counts.summary.isComplete)
     }
 
-    @Test("both faces take the budgets and name what is missing and why (G3)")
-    func faces() throws {
+    @Test("RESP and HTTP accept budgets and report missing partitions with reasons (G3)")
+    func frontends() throws {
         let test = Self.node()
-        let reply = try TestFace(test).value("GREP needle COUNT MAXBYTES 100000")
+        let reply = try TestRedisClient(test).value("GREP needle COUNT MAXBYTES 100000")
         let fields = try #require(reply.elements?.last?.elements)
         let names = stride(from: 0, to: fields.count, by: 2).map { fields[$0].text ?? "" }
-        let place = try #require(names.firstIndex(of: "reasons"))
-        #expect(fields[place * 2 + 1].elements?.map(\.text) == ["bytes"])
+        let index = try #require(names.firstIndex(of: "reasons"))
+        #expect(fields[index * 2 + 1].elements?.map(\.text) == ["bytes"])
         #expect(fields[1] == .integer(0))
-        let http = TestHTTP(test)
+        let http = TestHTTPClient(test)
         let last = http.get("/v1/grep?pattern=needle&count&maxbytes=100000").lines.last ?? ""
         #expect(last.contains("\"complete\":false,\"missing\":[0,1,2,"))
         #expect(last.contains("\"reasons\":[\"bytes\"],\"deadline_passed\":false,"))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineEngine
 
-@Suite("The cursor of a grep")
+@Suite("Grep cursors")
 struct GrepCursorTests {
     static let cluster = NodeID(high: 0x0123_4567_89ab_cdef, low: 42)
 
@@ -29,7 +29,7 @@ struct GrepCursorTests {
         }
     }
 
-    @Test("comes back as it was, whatever the page's size and what was seen meanwhile")
+    @Test("a cursor round-trips even if the page limit or minimum versions change")
     func roundTrip() throws {
         let longest = GrepCursor(
             GrepPosition(key: Key([UInt8](repeating: 9, count: Key.maxLength)), line: .max),
@@ -45,7 +45,7 @@ struct GrepCursorTests {
         }
     }
 
-    @Test("changed anywhere, cut or made longer it is refused")
+    @Test("a modified, truncated or extended cursor is rejected")
     func forged() {
         let text = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
         for index in text.indices {
@@ -60,7 +60,7 @@ struct GrepCursorTests {
         #expect(GrepCursor.invalid.code.rawValue == "bad-cursor")
     }
 
-    @Test("of another cluster it is refused")
+    @Test("a cursor from another cluster is rejected")
     func foreign() {
         let text = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
         #expect(Self.failure(text, cluster: NodeID(high: 1, low: 42)) == GrepCursor.invalid)
@@ -68,7 +68,7 @@ struct GrepCursorTests {
     }
 
     @Test(
-        "of another query it is refused",
+        "a cursor from another query is rejected",
         arguments: [
             { $0.pattern = "needles" }, { $0.options.ignoresCase = true },
             { $0.output = .lineCounts },
@@ -85,7 +85,7 @@ struct GrepCursorTests {
         #expect(Self.failure(text, for: query) == GrepCursor.queryMismatch)
     }
 
-    @Test("noise is refused")
+    @Test("random text is rejected as a cursor")
     func noise() {
         var generator = SeededGenerator(seed: 5)
         let sample = Self.cursor.encoded(for: Self.query, cluster: Self.cluster)
@@ -106,8 +106,8 @@ struct GrepCursorTests {
         }
     }
 
-    @Test("letters for URLs: each text has its own bytes, and each bytes one text")
-    func letters() {
+    @Test("Base64URL round-trips and rejects non-canonical text")
+    func base64URL() {
         #expect(Base64URL.encoded([]) == "" && Base64URL.decoded("") == [])
         #expect(
             Base64URL.encoded([0xfb, 0xff]) == "-_8" && Base64URL.decoded("-_8") == [0xfb, 0xff])

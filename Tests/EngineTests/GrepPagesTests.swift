@@ -4,7 +4,7 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("Pages of a grep")
+@Suite("Grep pagination")
 struct GrepPagesTests {
     private static let words = [
         "needle", "hay", "Foo", "foo", "é", " ", " ", "\n", "\n", "\n", "\r\n", "0", "x_y",
@@ -13,113 +13,114 @@ struct GrepPagesTests {
         "needle", "foo", "[0-9]", "^$", "^", "hay|x", "é", "\\w+", "no such text", "o$",
     ]
 
-    private static func value(_ dice: inout SeededGenerator, binary: Bool) -> String {
-        var text = (0..<Int.random(in: 0..<60, using: &dice)).map { _ in
-            words.randomElement(using: &dice)!
+    private static func value(_ random: inout SeededGenerator, binary: Bool) -> String {
+        var text = (0..<Int.random(in: 0..<60, using: &random)).map { _ in
+            words.randomElement(using: &random)!
         }
-        if binary, Int.random(in: 0..<8, using: &dice) == 0 { text.append("\0") }
+        if binary, Int.random(in: 0..<8, using: &random) == 0 { text.append("\0") }
         return text.joined()
     }
 
-    private static func query(_ dice: inout SeededGenerator) -> GrepQuery {
-        var query = GrepQuery(patterns.randomElement(using: &dice)!)
-        query.options.ignoresCase = Bool.random(using: &dice)
-        query.options.inverted = Int.random(in: 0..<4, using: &dice) == 0
+    private static func query(_ random: inout SeededGenerator) -> GrepQuery {
+        var query = GrepQuery(patterns.randomElement(using: &random)!)
+        query.options.ignoresCase = Bool.random(using: &random)
+        query.options.inverted = Int.random(in: 0..<4, using: &random) == 0
         query.output =
             [.lines, .lines, .lines, .lineCounts, .keys, .matchCounts, .keysWithoutMatch]
-            .randomElement(using: &dice)!
-        if Int.random(in: 0..<3, using: &dice) == 0 { query.limitPerDocument = 2 }
-        if Int.random(in: 0..<4, using: &dice) == 0 { query.keyPrefix = Array("s".utf8) }
-        if Bool.random(using: &dice) {
-            query.contextBefore = Int.random(in: 0..<4, using: &dice)
-            query.contextAfter = Int.random(in: 0..<4, using: &dice)
+            .randomElement(using: &random)!
+        if Int.random(in: 0..<3, using: &random) == 0 { query.limitPerDocument = 2 }
+        if Int.random(in: 0..<4, using: &random) == 0 { query.keyPrefix = Array("s".utf8) }
+        if Bool.random(using: &random) {
+            query.contextBefore = Int.random(in: 0..<4, using: &random)
+            query.contextAfter = Int.random(in: 0..<4, using: &random)
         }
         return query
     }
 
     @Test(
-        "joined they are the one long answer, whatever is asked for (G1)",
+        "the pages of a random query concatenate to the unpaged result (G1)",
         arguments: 1...6 as ClosedRange<UInt64>)
     func joined(seed: UInt64) throws {
-        var dice = SeededGenerator(seed: seed)
+        var random = SeededGenerator(seed: seed)
         let test = TestNode()
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         for number in 0..<40 {
             let key = "\(number % 2 == 0 ? "s" : "t")/\(number)"
-            #expect(face.call("SET", key, Self.value(&dice, binary: false)) == "+OK\r\n")
+            #expect(client.call("SET", key, Self.value(&random, binary: false)) == "+OK\r\n")
         }
         for _ in 0..<12 {
-            let query = Self.query(&dice)
-            let whole = try test.grep(query)
-            #expect(whole.summary.cursor == nil && !whole.summary.limitReached)
-            let pages = try pages(of: query, test, &dice) {}
-            #expect(join(pages) == join(whole.hits), "\(query)")
+            let query = Self.query(&random)
+            let unpaged = try test.grep(query)
+            #expect(unpaged.summary.cursor == nil && !unpaged.summary.limitReached)
+            let pages = try pages(of: query, test, &random) {}
+            #expect(join(pages) == join(unpaged.hits), "\(query)")
         }
     }
 
-    @Test("many batches are the one answer, in its order (G1)", arguments: [1, 2, 7, 256])
+    @Test("the result is complete and ordered for any batch size (G1)", arguments: [1, 2, 7, 256])
     func batches(documents: Int) throws {
         let test = TestNode { $0.limits.searchBatchSize = documents }
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         let keys = (0..<60).map { "k\($0)" }
-        for key in keys { #expect(face.call("SET", key, "needle of \(key)") == "+OK\r\n") }
+        for key in keys { #expect(client.call("SET", key, "needle of \(key)") == "+OK\r\n") }
         for output in [GrepQuery.Output.lines, .lineCounts] {
             var query = GrepQuery("needle")
             query.output = output
-            let answer = try test.grep(query)
-            #expect(answer.hits.map { "\($0.key)" } == keys.sorted())
-            #expect(answer.summary.isComplete)
+            let result = try test.grep(query)
+            #expect(result.hits.map { "\($0.key)" } == keys.sorted())
+            #expect(result.summary.isComplete)
         }
     }
 
-    @Test("with documents of NUL bytes their lines are the same, too")
+    @Test("pages match the unpaged result for documents with NUL bytes")
     func binary() throws {
-        var dice = SeededGenerator(seed: 9)
+        var random = SeededGenerator(seed: 9)
         let test = TestNode()
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         for number in 0..<40 {
-            #expect(face.call("SET", "k\(number)", Self.value(&dice, binary: true)) == "+OK\r\n")
+            #expect(
+                client.call("SET", "k\(number)", Self.value(&random, binary: true)) == "+OK\r\n")
         }
         for _ in 0..<60 {
-            var query = Self.query(&dice)
-            query.binary = [.skip, .report, .splitAtNUL].randomElement(using: &dice)!
-            let pages = try pages(of: query, test, &dice) {}
+            var query = Self.query(&random)
+            query.binary = [.skip, .report, .splitAtNUL].randomElement(using: &random)!
+            let pages = try pages(of: query, test, &random) {}
             #expect(join(pages) == join(try test.grep(query).hits), "\(query)")
         }
     }
 
-    @Test("what nobody writes meanwhile has no gap and comes once")
+    @Test("unchanged documents appear exactly once despite writes between pages")
     func underWrites() throws {
-        var dice = SeededGenerator(seed: 4)
+        var random = SeededGenerator(seed: 4)
         let test = TestNode()
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         for number in 0..<60 {
             let key = "\(number % 3 == 0 ? "still" : "moving")/\(number)"
-            #expect(face.call("SET", key, Self.value(&dice, binary: false)) == "+OK\r\n")
+            #expect(client.call("SET", key, Self.value(&random, binary: false)) == "+OK\r\n")
         }
         for _ in 0..<20 {
-            let query = Self.query(&dice)
+            let query = Self.query(&random)
             let still = { (hits: [DocumentHit]) in
                 hits.filter { $0.key.bytes.starts(with: "still".utf8) }
             }
-            let whole = still(try test.grep(query).hits)
-            var writes = SeededGenerator(seed: dice.next())
-            let pages = try pages(of: query, test, &dice) {
+            let unpaged = still(try test.grep(query).hits)
+            var writes = SeededGenerator(seed: random.next())
+            let pages = try pages(of: query, test, &random) {
                 let key = "moving/\(Int.random(in: 0..<90, using: &writes))"
                 if Bool.random(using: &writes) {
-                    _ = face.call("DEL", key)
+                    _ = client.call("DEL", key)
                 } else {
-                    _ = face.call("SET", key, Self.value(&writes, binary: false))
+                    _ = client.call("SET", key, Self.value(&writes, binary: false))
                 }
             }
-            #expect(join(still(pages)) == join(whole), "\(query)")
+            #expect(join(still(pages)) == join(unpaged), "\(query)")
         }
     }
 
-    @Test("a limit that is just reached by the last line leaves no cursor")
+    @Test("no cursor is returned when the last line exactly reaches the limit")
     func exact() throws {
         let test = TestNode()
-        _ = TestFace(test).call("SET", "k", "needle\nneedle\nneedle")
+        _ = TestRedisClient(test).call("SET", "k", "needle\nneedle\nneedle")
         var query = GrepQuery("needle")
         query.limit = 3
         #expect(try test.grep(query).summary.cursor == nil)
@@ -135,11 +136,11 @@ struct GrepPagesTests {
         #expect(throws: GrepCursor.queryMismatch) { try test.grep(query) }
     }
 
-    @Test("the age of what is searched is that of the first page")
+    @Test("later pages keep the age filter of the first page")
     func age() throws {
         let test = TestNode()
-        let face = TestFace(test)
-        for key in ["a", "b", "c"] { _ = face.call("SET", key, "needle") }
+        let client = TestRedisClient(test)
+        for key in ["a", "b", "c"] { _ = client.call("SET", key, "needle") }
         var query = GrepQuery("needle")
         query.limit = 1
         query.filter.notBefore = test.now.wall + .seconds(-60)
@@ -155,13 +156,13 @@ struct GrepPagesTests {
     }
 
     private func pages(
-        of query: GrepQuery, _ test: TestNode, _ dice: inout SeededGenerator,
+        of query: GrepQuery, _ test: TestNode, _ random: inout SeededGenerator,
         between: () -> Void
     ) throws -> [DocumentHit] {
         var query = query
         var hits: [DocumentHit] = []
         for _ in 0..<3000 {
-            query.limit = Int.random(in: 1..<6, using: &dice)
+            query.limit = Int.random(in: 1..<6, using: &random)
             let page = try test.grep(query)
             #expect(page.summary.limitReached == (page.summary.cursor != nil))
             let count =
@@ -173,11 +174,11 @@ struct GrepPagesTests {
             query.cursor = cursor
             between()
         }
-        Issue.record("pages without end")
+        Issue.record("pagination did not terminate")
         return hits
     }
 
-    /// The parts of each document put together, as a reader sees them one after the other.
+    /// Merges consecutive hits of the same document into one hit.
     private func join(_ hits: [DocumentHit]) -> [DocumentHit] {
         var documents: [DocumentHit] = []
         for hit in hits {
@@ -196,23 +197,23 @@ struct GrepPagesTests {
 }
 
 extension TestNode {
-    /// Reads one grep to its end.
+    /// Runs a grep to completion and returns its hits and summary.
     func grep(_ query: GrepQuery) throws(Failure) -> (hits: [DocumentHit], summary: GrepSummary) {
         let id = RequestID(session: 77, number: 1)
         var hits: [DocumentHit] = []
         var request = Request.grep(query)
         while true {
             node.handle(.request(request, id, deadline: nil), at: now)
-            var answer: Response?
+            var result: Response?
             while !node.effects.isEmpty {
                 let effects = node.effects
                 node.effects = []
                 for effect in effects {
-                    if case .reply(let response, id) = effect { answer = response }
+                    if case .reply(let response, id) = effect { result = response }
                     _ = search(effect)
                 }
             }
-            switch answer {
+            switch result {
             case .hits(let batch):
                 hits += batch.hits
                 if let summary = batch.summary { return (hits, summary) }

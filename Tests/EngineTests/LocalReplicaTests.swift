@@ -87,12 +87,12 @@ struct LocalReplicaTests {
         #expect(write(at: -1) == .accepted)
     }
 
-    @Test("a horizon that was agreed without the replica resets the partition and starts recovery")
+    @Test("a horizon agreed without the replica resets the partition and starts recovery")
     func leftOut() {
         adopt(owners: [0, 1, 2])
         #expect(write(at: -10) == .accepted)
-        let mark = PurgeHorizon(limit: clock(-5), stable: clock(-5))
-        let wasReset = test.node.withReplica { $0.adoptHorizon(mark, of: partition, &$1) }
+        let horizon = PurgeHorizon(limit: clock(-5), stable: clock(-5))
+        let wasReset = test.node.withReplica { $0.adoptHorizon(horizon, of: partition, &$1) }
         #expect(wasReset)
         #expect(test.node.store.liveKeys == 0)
         #expect(state.isRecovering)

@@ -6,8 +6,8 @@ import Testing
 @testable import GrepvineEngine
 @testable import GrepvineScan
 
-/// One kind of message between nodes: samples as the wire has them, and what a decoder makes of
-/// any bytes, encoded again.
+/// A test case for one peer message type: encoded samples, and a function that decodes and
+/// re-encodes arbitrary bytes.
 struct MessageKind: CustomTestStringConvertible, Sendable {
     let name: String
     let samples: [[UInt8]]
@@ -22,9 +22,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     private static let partitions = PartitionSet([0, 63, 64, 1023].map { Partition(number: $0) })
     private static let digest = PartitionDigest(count: 3, low: .max, high: 1)
 
-    private static let mark = PurgeHorizon(limit: version.clock, stable: HybridClock(rawValue: 5))
-    private static let noMarks = HorizonList([], in: HorizonTable())
-    private static let marks: HorizonList = {
+    private static let horizon = PurgeHorizon(
+        limit: version.clock, stable: HybridClock(rawValue: 5))
+    private static let noHorizons = HorizonList([], in: HorizonTable())
+    private static let horizons: HorizonList = {
         var table = HorizonTable()
         for partition in partitions.elements { table.raise(partition, to: version.clock) }
         table.reset(Partition(number: 64), above: HybridClock(rawValue: 7))
@@ -32,8 +33,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     }()
 
     static let all =
-        [write, writeReply, read, readReply, missed] + sync + repair + fencing + grep + keys
-        + operations
+        [write, writeReply, read, readReply, missed] + sync + repair + tombstoneGC + grep + keys
+        + outcomeRecovery
 
     private static let write = MessageKind(
         name: "write",
@@ -51,16 +52,16 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         }
     }
 
-    private static let operations = [
+    private static let outcomeRecovery = [
         MessageKind(
-            name: "reclaim",
+            name: "outcomeQuery",
             samples: [nil, version].map {
                 OutcomeQuery(requestID: 7, forwardedAt: version.clock, version: $0, key: record.key)
                     .encoded()
             }
         ) { OutcomeQuery(decoding: $0)?.encoded() },
         MessageKind(
-            name: "reclaimReply",
+            name: "outcomeReply",
             samples: [
                 .rejected, .unknown, .accepted(version, response: []),
                 .accepted(version, response: [1, 2, 3]),
@@ -140,13 +141,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "fetch",
             samples: [
-                .first([5, .max], marks), .first([], noMarks), .next, .done, .ended(.storeFull),
+                .first([5, .max], horizons), .first([], noHorizons), .next, .done,
+                .ended(.storeFull),
             ].map { (message: FetchMessage) in message.encoded() }
         ) { FetchMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "fetchReply",
             samples: [.page, .last, .unknownExchange].map { (status: FetchReplyMessage.Status) in
-                FetchReplyMessage(status, status == .unknownExchange ? noMarks : marks)
+                FetchReplyMessage(status, status == .unknownExchange ? noHorizons : horizons)
                     .encoded(with: status == .unknownExchange ? [] : record.encoded())
             }
         ) { bytes in
@@ -161,7 +163,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         ) { BehindMessage(decoding: $0)?.encoded() },
     ]
 
-    private static let fencing = [
+    private static let tombstoneGC = [
         MessageKind(
             name: "watermarkReply",
             samples: [0, 77, .max].map {
@@ -169,18 +171,18 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             }
         ) { WatermarkReplyMessage(decoding: $0)?.encoded() },
         MessageKind(
-            name: "prepare",
+            name: "horizonPropose",
             samples: [HorizonProposeMessage(partitions.elements[3], version.clock).encoded()]
         ) { HorizonProposeMessage(decoding: $0)?.encoded() },
         MessageKind(
-            name: "prepared",
+            name: "horizonAck",
             samples: [HorizonAckMessage(nil).encoded(), HorizonAckMessage(digest).encoded()]
         ) { HorizonAckMessage(decoding: $0)?.encoded() },
     ]
 
     private static let sync = [
         MessageKind(
-            name: "compare",
+            name: "merkleCompare",
             samples: [
                 MerkleCompareMessage(salt: 5, .root(.max)).encoded(),
                 MerkleCompareMessage(
@@ -190,7 +192,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             ]
         ) { MerkleCompareMessage(decoding: $0)?.encoded() },
         MessageKind(
-            name: "compareReply",
+            name: "merkleCompareReply",
             samples: [
                 MerkleCompareReplyMessage.equal.encoded(),
                 MerkleCompareReplyMessage.branches((0..<32).map { $0 << 40 }).encoded(),
@@ -202,47 +204,47 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 PullMessage(
                     partition: Partition(number: 1023), cursor: 1 << 60, digest: digest,
-                    horizon: mark
+                    horizon: horizon
                 ).encoded()
             ]
         ) { PullMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "pullReply",
             samples: [
-                PullReplyMessage(.equal, horizon: mark).encoded(),
+                PullReplyMessage(.equal, horizon: horizon).encoded(),
                 PullReplyMessage(.notOwner, isRecovering: true, horizon: .none).encoded(),
-                PullReplyMessage(.page, next: 7, horizon: mark).encoded(with: record.encoded()),
+                PullReplyMessage(.page, next: 7, horizon: horizon).encoded(with: record.encoded()),
                 PullReplyMessage(
-                    .page, horizon: mark,
+                    .page, horizon: horizon,
                     evictions: EvictionList(
-                        floor: mark.limit, entries: [(name: 7, clock: mark.stable)])
+                        floor: horizon.limit, entries: [(name: 7, clock: horizon.stable)])
                 ).encoded(with: record.encoded()),
             ]
         ) { bytes in
             PullReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
         },
         MessageKind(
-            name: "letGo",
+            name: "evict",
             samples: [notices(["k"]), notices([Key([0]), "key-2", Key([7, 7, 7])])]
         ) { bytes in
             var rest = bytes
-            var again: [UInt8] = []
+            var reencoded: [UInt8] = []
             while !rest.isEmpty {
                 guard let (key, version, size) = EvictionNotice.first(of: rest) else { return nil }
-                EvictionNotice.append(key, version, to: &again)
+                EvictionNotice.append(key, version, to: &reencoded)
                 rest = UnsafeRawBufferPointer(rebasing: rest[size...])
             }
-            return again
+            return reencoded
         },
     ]
 
-    private static let seeing: GrepQuery = {
+    private static let minimumVersionQuery: GrepQuery = {
         var query = GrepQuery("x")
         query.atLeast = [.init(record.key, version), .init(Key([0, 255]), .zero)]
         return query
     }()
 
-    private static let insisting = {
+    private static let allowingStale = {
         var message = GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("x"))
         message.allowsStale = true
         return message
@@ -259,8 +261,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     partitions: partitions, after: nil,
                     position: GrepPosition(key: record.key, line: 9, matchingLines: .max),
                     query: GrepQuery("x|y")),
-                GrepOpenMessage(partitions: partitions, after: nil, query: seeing),
-                insisting,
+                GrepOpenMessage(partitions: partitions, after: nil, query: minimumVersionQuery),
+                allowingStale,
             ].map { $0.encoded() }
         ) { GrepOpenMessage(decoding: $0)?.encoded() },
         MessageKind(
@@ -320,22 +322,23 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             name: "subscribersReply",
             samples: [SubscribersReplyMessage([[1]: 2, [3, 4]: 5]).encoded()]
         ) { SubscribersReplyMessage(decoding: $0)?.encoded() },
-        MessageKind(name: "values", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()]) {
+        MessageKind(name: "readBatchReply", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()])
+        {
             bytes in
-            var (reader, again) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
+            var (reader, reencoded) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
             while let (id, record) = reader.nextRecord() {
-                again.write(id)
-                again.write(raw: record.encoded())
+                reencoded.write(id)
+                reencoded.write(raw: record.encoded())
             }
-            return reader.isAtEnd ? again.bytes : nil
+            return reader.isAtEnd ? reencoded.bytes : nil
         },
-        MessageKind(name: "gets", samples: [[9, 0, 0, 0, 0, 0, 0, 0, 2, 0, 65, 66]]) { bytes in
-            var (reader, again) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
+        MessageKind(name: "readBatch", samples: [[9, 0, 0, 0, 0, 0, 0, 0, 2, 0, 65, 66]]) { bytes in
+            var (reader, reencoded) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
             while let (id, key) = reader.nextKey() {
-                again.write(id)
-                again.write(uint16Prefixed: Array(key))
+                reencoded.write(id)
+                reencoded.write(uint16Prefixed: Array(key))
             }
-            return reader.isAtEnd ? again.bytes : nil
+            return reader.isAtEnd ? reencoded.bytes : nil
         },
     ]
 }

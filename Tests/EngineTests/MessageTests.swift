@@ -7,73 +7,76 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("Messages between nodes")
+@Suite("Peer messages")
 struct MessageTests {
-    @Test("each kind of frame goes to the type that is sent under its number")
+    @Test("each frame kind maps to the message type of that kind")
     func kinds() {
         for kind in PeerMessageKind.allCases { #expect(kind.messageType.kind == kind) }
     }
 
-    @Test("what is encoded decodes to the same bytes, wherever it lies", arguments: MessageKind.all)
+    @Test("a message round-trips at any memory alignment", arguments: MessageKind.all)
     func roundTrip(_ kind: MessageKind) {
         for sample in kind.samples {
             for offset in 0..<9 {
                 let shifted = Array(repeating: UInt8(0xaa), count: offset) + sample
-                let again = shifted.withUnsafeBytes {
+                let reencoded = shifted.withUnsafeBytes {
                     kind.recode(UnsafeRawBufferPointer(rebasing: $0[offset...]))
                 }
-                #expect(again == sample, "at offset \(offset)")
+                #expect(reencoded == sample, "at offset \(offset)")
             }
         }
     }
 
-    @Test("no prefix of a message is that message", arguments: MessageKind.all)
+    @Test("a truncated message never decodes as the complete message", arguments: MessageKind.all)
     func prefixes(_ kind: MessageKind) {
         for sample in kind.samples {
             for end in sample.indices {
-                let again = Self.withExactCopy(sample[..<end], kind.recode)
-                // What a prefix of a list of records means is up to who reads the records.
-                #expect(again == nil || again == Array(sample[..<end]), "\(end) bytes")
+                let reencoded = Self.withExactCopy(sample[..<end], kind.recode)
+                // A truncated list of records may decode; the code that reads the records validates
+                // them.
+                #expect(reencoded == nil || reencoded == Array(sample[..<end]), "\(end) bytes")
             }
         }
     }
 
     @Test(
-        "a message with any byte changed is refused or still makes sense",
+        "a message with a corrupt byte is rejected or decodes consistently",
         arguments: MessageKind.all)
     func corruption(_ kind: MessageKind) {
         for sample in kind.samples {
             for index in sample.indices {
                 for change: UInt8 in [1, 0x80, 0xff, 0x20] {
-                    var damaged = sample
-                    damaged[index] ^= change
-                    guard let again = Self.withExactCopy(damaged[...], kind.recode) else {
+                    var corrupted = sample
+                    corrupted[index] ^= change
+                    guard let reencoded = Self.withExactCopy(corrupted[...], kind.recode) else {
                         continue
                     }
-                    // Whatever was understood is written in a form that means the same.
-                    #expect(Self.withExactCopy(again[...], kind.recode) == again)
+                    // Re-encoding a decoded message is idempotent.
+                    #expect(Self.withExactCopy(reencoded[...], kind.recode) == reencoded)
                 }
             }
         }
     }
 
-    /// Raised for the long runs: `GREPVINE_FUZZ=10000000 swift test --filter MessageTests`.
+    /// The number of fuzz iterations. Raise it for long runs: `GREPVINE_FUZZ=10000000 swift test
+    /// --filter MessageTests`.
     private static let rounds = getenv("GREPVINE_FUZZ").flatMap { Int(String(cString: $0)) } ?? 5000
 
     @Test(
-        "noise of any length and damaged messages are survived, and what is understood is stable",
+        "decoders survive random and corrupt input, and re-encoding is idempotent",
         arguments: MessageKind.all)
     func noise(_ kind: MessageKind) {
         var generator = SeededGenerator(seed: 7)
         for _ in 0..<Self.rounds {
             let bytes = Self.hostile(kind, &generator)
-            guard let again = Self.withExactCopy(bytes[...], kind.recode) else { continue }
-            guard Self.withExactCopy(again[...], kind.recode) != again else { continue }
-            Issue.record("\(bytes) is understood as \(again), which is understood otherwise")
+            guard let reencoded = Self.withExactCopy(bytes[...], kind.recode) else { continue }
+            guard Self.withExactCopy(reencoded[...], kind.recode) != reencoded else { continue }
+            Issue.record("\(bytes) re-encodes as \(reencoded), which does not round-trip")
         }
     }
 
-    /// Noise, mostly zeroes, or a message with up to four bytes changed and its end cut or longer.
+    /// Returns random bytes, mostly zero bytes, or a sample with up to four bytes changed and
+    /// possibly truncated.
     private static func hostile(
         _ kind: MessageKind, _ generator: inout SeededGenerator
     ) -> [UInt8] {
@@ -93,11 +96,11 @@ struct MessageTests {
         }
     }
 
-    @Test("a frame of noise from a peer is counted and changes nothing")
+    @Test("a corrupt frame from a peer is counted and does not change stored data")
     func hostilePeer() throws {
         let test = TestNode()
-        let face = TestFace(test)
-        #expect(try face.value("SET k v") == .simple("OK"))
+        let client = TestRedisClient(test)
+        #expect(try client.value("SET k v") == .simple("OK"))
         var generator = SeededGenerator(seed: 8)
         for round in 0..<4000 {
             let kind = MessageKind.all[round % MessageKind.all.count]
@@ -109,7 +112,7 @@ struct MessageTests {
         }
         #expect(test.metrics.frames == 4000)
         #expect(test.metrics.invalidFrames > 1000)
-        #expect(try face.value("GET k").text == "v")
+        #expect(try client.value("GET k").text == "v")
     }
 
     private static func withExactCopy<Result>(

@@ -4,9 +4,9 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("What metrics say of themselves")
+@Suite("Metric help texts")
 struct MetricsTextTests {
-    @Test("each text can be understood without the line above it")
+    @Test("each help text is a unique, self-contained sentence")
     func help() {
         let test = TestNode()
         test.node.metrics.chaos = ChaosCounts()
@@ -25,6 +25,7 @@ struct MetricsTextTests {
             #expect(!words.contains { $0 == "them" || $0 == "them." }, "\(line[2]): \(line[3])")
             #expect(line[3].hasSuffix("."), "\(line[2]): \(line[3])")
         }
-        #expect(Set(texts.map { $0[3] }).count == texts.count, "two metrics say the same")
+        #expect(
+            Set(texts.map { $0[3] }).count == texts.count, "two metrics have the same help text")
     }
 }

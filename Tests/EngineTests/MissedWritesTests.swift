@@ -13,7 +13,7 @@ struct MissedWritesTests {
         Instant(nanoseconds: seconds * 1_000_000_000)
     }
 
-    /// One owner among three.
+    /// Returns a node that is one of the three owners of every partition.
     private static func member() -> TestNode {
         let test = TestNode(id: NodeID(high: 1, low: 1))
         let members = (1...3).map { number in
@@ -29,23 +29,23 @@ struct MissedWritesTests {
         return test
     }
 
-    @Test("are over when as many owners as needed held the same later")
+    @Test("a partition is in sync again once enough owners match it after the miss")
     func confirmed() {
         var missed = MissedWrites()
         missed.markBehind(Self.partition, before: Self.instant(5))
         missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(4), needed: 1)
-        #expect(missed.contains(Self.partition), "that was before")
+        #expect(missed.contains(Self.partition), "the match predates the miss")
         missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(5), needed: 2)
         missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(6), needed: 2)
-        #expect(missed.contains(Self.partition), "one is not two")
+        #expect(missed.contains(Self.partition), "two matches from one owner count once")
         missed.markBehind(Self.partition, before: Self.instant(7))
         missed.recordMatch(Self.partition, by: Self.others[1], at: Self.instant(7), needed: 2)
-        #expect(missed.contains(Self.partition), "more was missed since the first one said so")
+        #expect(missed.contains(Self.partition), "more writes were missed after the first match")
         missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(8), needed: 2)
         #expect(missed.count == 0)
     }
 
-    @Test("are compared for ever more rarely, and soon again when there is news")
+    @Test("comparisons back off, and compareSoon resets the backoff")
     func pace() {
         var missed = MissedWrites()
         var comparisons = missed.takeDueComparison(now: Self.instant(1)) ? 100 : 0
@@ -59,7 +59,7 @@ struct MissedWritesTests {
         #expect(isSoon)
     }
 
-    @Test("may be any while a majority of the other owners is out of sight")
+    @Test("all partitions are marked behind while no quorum of owners is reachable")
     func isolated() {
         let test = Self.member()
         test.node.context.updatePeers()
@@ -75,8 +75,8 @@ struct MissedWritesTests {
         #expect(test.node.replica.partitions.behindCount == Partition.count)
     }
 
-    @Test("may be any once a node stood still, whoever notices first")
-    func stopped() {
+    @Test("all partitions are marked behind after a pause, however it is detected")
+    func paused() {
         for isRuntime in [true, false] {
             let test = Self.member()
             var now = test.now
@@ -88,8 +88,8 @@ struct MissedWritesTests {
             }
             #expect(missed(after: .milliseconds(400)) == 0)
             #expect(missed(after: .milliseconds(600)) == Partition.count)
-            let complaint = test.node.health.problem
-            #expect(complaint != nil, "and `grepvine status` tells")
+            let problem = test.node.health.problem
+            #expect(problem != nil, "`grepvine status` reports the pause")
         }
     }
 }

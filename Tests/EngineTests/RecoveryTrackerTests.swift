@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import Testing
 
-@Suite("Recovery of a node that lost what it acknowledged")
+@Suite("Recovery tracking after data loss")
 struct RecoveryTrackerTests {
     private static func tracker(
         members: Int, replicas: Int, isRecovering: Bool = true
@@ -14,7 +14,7 @@ struct RecoveryTrackerTests {
     }
 
     @Test(
-        "takes RF − W + 1 other owners for each partition (R5)",
+        "a partition recovers after reconciling with RF − W + 1 other owners (R5)",
         arguments: [(1, 0), (2, 1), (3, 2), (4, 2), (5, 3)])
     func count(replicas: Int, needed: Int) throws {
         var (tracker, topology) = Self.tracker(members: 6, replicas: replicas)
@@ -35,7 +35,7 @@ struct RecoveryTrackerTests {
         #expect(steps == needed)
     }
 
-    @Test("ends when its own plan is carried out, however small the portions")
+    @Test("recovery completes when the pending exchanges are done in small batches")
     func plan() {
         var (tracker, topology) = Self.tracker(members: 5, replicas: 3)
         let owned = topology.partitions(ownedBy: node(0)).count
@@ -55,7 +55,7 @@ struct RecoveryTrackerTests {
         #expect(exchanges == owned * 2)
     }
 
-    @Test("passes over peers that cannot be reached, and waits when there are no others")
+    @Test("recovery skips unreachable peers and waits if none is reachable")
     func unreachable() {
         let (tracker, topology) = Self.tracker(members: 3, replicas: 3)
         let next = tracker.pending(limit: 5000) { $0 != node(1) }
@@ -65,7 +65,7 @@ struct RecoveryTrackerTests {
         #expect(topology.members.count == 3)
     }
 
-    @Test("an owner that is recovering itself counts only when there are no others (R5)")
+    @Test("a recovering peer counts only when no other owner is left (R5)")
     func recoveringPeers() throws {
         var (tracker, topology) = Self.tracker(members: 5, replicas: 5)
         let partition = Partition(number: 0)
@@ -73,23 +73,23 @@ struct RecoveryTrackerTests {
         tracker.recordReconciled(partition, with: others[0], isPeerInSync: false)
         tracker.recordReconciled(partition, with: others[1], isPeerInSync: true)
         tracker.recordReconciled(partition, with: others[2], isPeerInSync: true)
-        #expect(!tracker.isInSync(partition), "three owners, but one may lack what is missing")
+        #expect(!tracker.isInSync(partition), "one of the three peers may lack the lost writes")
         let next = tracker.pending(limit: 1) { _ in true }
         #expect(next.map(\.partition) == [partition] && next.map(\.peer) == [others[3]])
-        var sound = tracker
-        sound.recordReconciled(partition, with: others[0], isPeerInSync: true)
-        #expect(sound.isInSync(partition), "it has recovered since")
+        var peerRecovered = tracker
+        peerRecovered.recordReconciled(partition, with: others[0], isPeerInSync: true)
+        #expect(peerRecovered.isInSync(partition), "the peer has since recovered")
         tracker.recordReconciled(partition, with: others[3], isPeerInSync: false)
-        #expect(tracker.isInSync(partition), "nobody knows more")
+        #expect(tracker.isInSync(partition), "all other owners have been reconciled")
     }
 
-    @Test("a node whose memory is whole, and one without co-owners, are in sync at once")
+    @Test("a node with intact data or without co-owners is in sync immediately")
     func nothingToDo() {
         #expect(Self.tracker(members: 3, replicas: 3, isRecovering: false).0.remaining == 0)
         #expect(Self.tracker(members: 4, replicas: 1).0.remaining == 0)
     }
 
-    @Test("a new topology keeps what was done with owners that stay, and adds what is new")
+    @Test("a topology change keeps progress with remaining owners and adds new partitions")
     func adoption() throws {
         var (tracker, old) = Self.tracker(members: 3, replicas: 3)
         for partition in Partition.all {

@@ -7,20 +7,21 @@ import Testing
 @testable import GrepvineFrontends
 @testable import NodeTestSupport
 
-/// Clients of one of two owners of everything. The other one answers when it is told to.
-@Suite("Large answers and commands")
+/// Tests clients of a node that shares all partitions with one peer, whose replies the test
+/// controls.
+@Suite("Backpressure for large replies and commands")
 struct BackpressureTests {
     private static let other = NodeID(high: 2, low: 2)
     private static let keys = (0..<150).map { "big\($0)" }
 
-    /// What each question to the other owner was about.
-    private final class Asked {
+    /// The key of each read sent to the peer, by request ID.
+    private final class ReadLog {
         var keys: [UInt64: Key] = [:]
     }
 
     private let test: TestNode
-    private let asked = Asked()
-    private let face: TestFace
+    private let readLog = ReadLog()
+    private let client: TestRedisClient
     private let value = String(repeating: "v", count: 100_000)
 
     init() {
@@ -28,8 +29,8 @@ struct BackpressureTests {
             $0.replicas = 2
             $0.limits.maxPeerOutputBytes = 2 << 20
         }
-        face = TestFace(test)
-        for key in Self.keys { _ = face.call("SET", key, value) }
+        client = TestRedisClient(test)
+        for key in Self.keys { _ = client.call("SET", key, value) }
         let members = [test.node.id, Self.other].map { id in
             Member(id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1))
         }
@@ -39,11 +40,11 @@ struct BackpressureTests {
         test.node.context.isSoleOwner = false
         test.node.context.updatePeers()
         test.node.handle(.linkUp(Self.other), at: test.now)
-        _ = questions(.read)
+        _ = sentRequests(.read)
     }
 
-    /// What the other owner was asked since the last call.
-    private func questions(_ kind: PeerMessageKind) -> [UInt64] {
+    /// Returns the IDs of the requests of `kind` sent to the peer since the last call.
+    private func sentRequests(_ kind: PeerMessageKind) -> [UInt64] {
         var found: [UInt64] = []
         for peer in test.node.peers.all {
             peer.outbox.drain { bytes in
@@ -53,7 +54,7 @@ struct BackpressureTests {
                     if header.kind == PeerMessageKind.read.rawValue,
                         let (_, key) = ReadMessage.decode(body)
                     {
-                        asked.keys[header.requestID] = Key(Array(key))
+                        readLog.keys[header.requestID] = Key(Array(key))
                     }
                     rest = UnsafeRawBufferPointer(rebasing: rest[length...])
                 }
@@ -69,9 +70,9 @@ struct BackpressureTests {
         }
     }
 
-    /// The other owner holds the same value.
+    /// Replies to a read with the version that the local node holds.
     private func confirm(_ number: UInt64) throws {
-        let key = try #require(asked.keys[number])
+        let key = try #require(readLog.keys[number])
         let record = key.bytes.withUnsafeBytes { bytes in
             let hash = test.node.store.hash(of: bytes, partition: Partition(of: key))
             return test.node.store.find(bytes, hash)?.record
@@ -80,75 +81,77 @@ struct BackpressureTests {
         self.answer(.readReply, number, ReadReplyMessage(answer).encoded())
     }
 
-    private func refuse(_ number: UInt64) {
+    private func reject(_ number: UInt64) {
         answer(.readReply, number, ReadReplyMessage(nil).encoded())
     }
 
-    /// Confirms every read until nothing more is asked for; gives back all that was replied.
-    private func settle(_ first: String) throws -> (reply: String, maxLoadSize: Int) {
+    /// Confirms reads until none is pending. Returns the client's output and the most reads in
+    /// flight at once.
+    private func drain(_ first: String) throws -> (reply: String, maxInFlight: Int) {
         var reply = first
-        var most = 0
-        while case let numbers = questions(.read), !numbers.isEmpty {
-            most = max(most, numbers.count)
+        var maxInFlight = 0
+        while case let numbers = sentRequests(.read), !numbers.isEmpty {
+            maxInFlight = max(maxInFlight, numbers.count)
             for number in numbers { try confirm(number) }
-            // The answers leave, and then the next questions are asked.
-            reply += face.proceed() + face.proceed()
+            // The first call flushes the replies; the second starts the next reads.
+            reply += client.proceed() + client.proceed()
         }
-        return (reply, most)
+        return (reply, maxInFlight)
     }
 
-    @Test("a client gets all that it asks for, and asks the owners for little of it at once (W6)")
+    @Test("a pipeline of large GETs completes with few reads in flight (W6)")
     func pipeline() throws {
-        let gets = Self.keys.flatMap { TestFace.command(["GET", $0]) }
-        let first = face.send(gets + TestFace.command(["PING"]))
-        let (reply, most) = try settle(first)
+        let gets = Self.keys.flatMap { TestRedisClient.command(["GET", $0]) }
+        let first = client.send(gets + TestRedisClient.command(["PING"]))
+        let (reply, maxInFlight) = try drain(first)
         let expected = String(repeating: "$100000\r\n\(value)\r\n", count: 150) + "+PONG\r\n"
         #expect(reply == expected)
-        #expect((2...100).contains(most), "\(most) values of 100 kB at once")
+        #expect((2...100).contains(maxInFlight), "\(maxInFlight) values of 100 kB at once")
     }
 
-    @Test("the values of one command leave as they come when they are too many to keep (W6)")
+    @Test("MGET streams its values when they are too large to buffer (W6)")
     func manyKeys() throws {
-        let words = ["MGET"] + Self.keys
-        let (reply, most) = try settle(face.send(TestFace.command(words) + Array("PING\r\n".utf8)))
+        let arguments = ["MGET"] + Self.keys
+        let (reply, maxInFlight) = try drain(
+            client.send(TestRedisClient.command(arguments) + Array("PING\r\n".utf8)))
         let expected = String(repeating: "$100000\r\n\(value)\r\n", count: 150)
         #expect(reply == "*150\r\n\(expected)+PONG\r\n")
-        #expect((2...100).contains(most), "\(most) values of 100 kB at once")
+        #expect((2...100).contains(maxInFlight), "\(maxInFlight) values of 100 kB at once")
     }
 
-    @Test("a value that cannot be had ends a reply that has begun, and replaces one that has not")
+    @Test("a failed read makes MGET an error, or closes the connection mid-reply")
     func failures() throws {
-        let words = ["MGET"] + Self.keys
-        #expect(face.send(TestFace.command(words)) == "")
-        for number in questions(.read) { refuse(number) }
-        #expect(face.proceed() == "")
-        let error = face.proceed()
+        let arguments = ["MGET"] + Self.keys
+        #expect(client.send(TestRedisClient.command(arguments)) == "")
+        for number in sentRequests(.read) { reject(number) }
+        #expect(client.proceed() == "")
+        let error = client.proceed()
         #expect(error.hasPrefix("-ERR QUORUM needs 2 of 2 replicas, 1 replied"), "\(error)")
-        #expect(face.call("PING") == "+PONG\r\n")
-        #expect(questions(.read).isEmpty, "no more of its keys are asked for")
+        #expect(client.call("PING") == "+PONG\r\n")
+        #expect(sentRequests(.read).isEmpty, "the remaining keys are not read")
 
-        #expect(face.send(TestFace.command(words)) == "")
-        for number in questions(.read) { try confirm(number) }
-        #expect(face.proceed().hasPrefix("*150\r\n"))
-        #expect(face.proceed() == "" && !face.session.isClosing)
-        for number in questions(.read) { refuse(number) }
-        #expect(face.proceed() == "")
-        #expect(face.session.isClosing && face.session.isIdle)
+        #expect(client.send(TestRedisClient.command(arguments)) == "")
+        for number in sentRequests(.read) { try confirm(number) }
+        #expect(client.proceed().hasPrefix("*150\r\n"))
+        #expect(client.proceed() == "" && !client.session.isClosing)
+        for number in sentRequests(.read) { reject(number) }
+        #expect(client.proceed() == "")
+        #expect(client.session.isClosing && client.session.isIdle)
     }
 
-    @Test("who finds no room waits for it instead of being refused (W6)")
-    func turns() {
-        let large = TestFace.command(["SET", "a", String(repeating: "v", count: 1_100_000)])
-        let small = TestFace(test, id: 10)
-        #expect(face.send(large) == "")
-        let writes = questions(.write)
+    @Test("a client is throttled, not rejected, while the peer's output buffer is full (W6)")
+    func throttled() {
+        let large = TestRedisClient.command(["SET", "a", String(repeating: "v", count: 1_100_000)])
+        let small = TestRedisClient(test, id: 10)
+        #expect(client.send(large) == "")
+        let writes = sentRequests(.write)
         #expect(writes.count == 1)
         #expect(small.call("SET", "b", "v") == "")
-        #expect(small.session.isThrottled && questions(.write).isEmpty)
+        #expect(small.session.isThrottled && sentRequests(.write).isEmpty)
         answer(.writeReply, writes[0], WriteReplyMessage(.accepted).encoded())
-        #expect(face.proceed() == "+OK\r\n")
+        #expect(client.proceed() == "+OK\r\n")
         #expect(small.proceed() == "")
-        let others = questions(.write)
+        let others = sentRequests(.write)
         #expect(!small.session.isThrottled && others.count == 1)
         answer(.writeReply, others[0], WriteReplyMessage(.accepted).encoded())
         #expect(small.proceed() == "+OK\r\n")

@@ -6,15 +6,16 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-/// A node that is asked as Redis Cluster clients ask, and two members that it hears and reaches.
-final class AskedCluster {
+/// A node in Redis Cluster mode with two connected, gossiping peers.
+final class ClusterModeFixture {
     let test: TestNode
-    let face: TestFace
+    let client: TestRedisClient
     private var others: [(membership: Membership, address: Address)] = []
 
     static let ids = [1, 2, 3].map { NodeID(high: $0, low: 1) }
 
-    /// It holds keys from the time when it was alone. Now the first owners take turns.
+    /// Stores `keys` on a single node, then adopts a three-member topology in which the first owner
+    /// rotates.
     init(replicas: Int = 3, keys: [String] = []) {
         test = TestNode {
             $0.respMode = .cluster
@@ -23,8 +24,8 @@ final class AskedCluster {
             $0.address = Address(host: "10.0.0.1", port: 7946)
             $0.use(gossipPreset: "local")
         }
-        face = TestFace(test)
-        for key in keys { _ = face.call("SET", key, "v") }
+        client = TestRedisClient(test)
+        for key in keys { _ = client.call("SET", key, "v") }
         let members = Self.ids.enumerated().map { index, id in
             Member(
                 id: id, name: "n\(index + 1)",
@@ -44,7 +45,7 @@ final class AskedCluster {
         }
     }
 
-    /// A member begins to gossip from an address, and is linked.
+    /// Starts gossip for the peer at `index` from the given address and connects it.
     func start(_ index: Int, at host: String, respPort: UInt16, bootEpoch: UInt64 = 7) {
         var metadata = MemberMetadata()
         metadata.respPort = respPort
@@ -59,7 +60,7 @@ final class AskedCluster {
         others.removeAll { $0.membership.identity.id == Self.ids[index] }
         others.append((other, Address(host: host, port: 7946)))
         test.node.handle(.linkUp(Self.ids[index]), at: test.now)
-        talk()
+        runGossip()
         test.node.effects = []
     }
 
@@ -69,39 +70,40 @@ final class AskedCluster {
         test.node.effects = []
     }
 
-    /// Two seconds of gossip.
-    private func talk() {
+    /// Runs gossip for two seconds.
+    private func runGossip() {
         for _ in 0..<40 {
             test.advance(.milliseconds(50))
             let sent = test.node.effects
             test.node.effects = []
             for case .datagram(let bytes, let address) in sent {
                 for index in others.indices where others[index].address == address {
-                    with(index) { $0.receive(bytes, from: Self.home, now: $1, into: &$2) }
+                    with(index) { $0.receive(bytes, from: Self.localAddress, now: $1, into: &$2) }
                 }
             }
             for index in others.indices { with(index) { $0.wake(now: $1, into: &$2) } }
         }
     }
 
-    private static let home = Address(host: "10.0.0.1", port: 7946)
+    private static let localAddress = Address(host: "10.0.0.1", port: 7946)
 
     private func with(
         _ index: Int, _ act: (inout Membership, Instant, inout [GossipEffect]) -> Void
     ) {
         var effects: [GossipEffect] = []
         act(&others[index].membership, test.now.instant, &effects)
-        for case .send(let bytes, let address) in effects where address == Self.home {
+        for case .send(let bytes, let address) in effects where address == Self.localAddress {
             test.node.handle(.datagram(bytes, from: others[index].address), at: test.now)
         }
     }
 
-    /// Ports and first slots of CLUSTER SLOTS, and whether the ranges are all slots, once each.
+    /// Returns the slot count per master port from CLUSTER SLOTS, and whether the ranges cover
+    /// every slot exactly once.
     func slots() throws -> (masters: [Int64: Int], isWhole: Bool) {
         var masters: [Int64: Int] = [:]
         var next: Int64 = 0
         var isWhole = true
-        for range in try face.value("CLUSTER SLOTS").elements ?? [] {
+        for range in try client.value("CLUSTER SLOTS").elements ?? [] {
             let parts = range.elements ?? []
             guard parts.count == 3, case .integer(let first) = parts[0],
                 case .integer(let last) = parts[1],
@@ -115,83 +117,83 @@ final class AskedCluster {
     }
 }
 
-@Suite("What clients of a cluster are told")
+@Suite("Cluster state as Redis Cluster clients see it")
 struct ClusterViewTests {
-    @Test("every member is the master of its share, and nobody has two roles")
+    @Test("every member is the master of its share of slots and none is a replica")
     func roles() throws {
-        let cluster = AskedCluster()
+        let cluster = ClusterModeFixture()
         let (masters, isWhole) = try cluster.slots()
         #expect(isWhole && Set(masters.keys) == [7001, 7002, 7003])
         #expect(masters.values.allSatisfy { (4000...7000).contains($0) }, "\(masters)")
-        let nodes = try #require(try cluster.face.value("CLUSTER NODES").text)
+        let nodes = try #require(try cluster.client.value("CLUSTER NODES").text)
         #expect(!nodes.contains("slave") && !nodes.contains("fail"))
-        let shards = try #require(try cluster.face.value("CLUSTER SHARDS").elements)
+        let shards = try #require(try cluster.client.value("CLUSTER SHARDS").elements)
         #expect(shards.count == 3)
-        let info = try #require(try cluster.face.value("CLUSTER INFO").text)
+        let info = try #require(try cluster.client.value("CLUSTER INFO").text)
         #expect(info.contains("cluster_state:ok\r\n") && info.contains("cluster_size:3\r\n"))
     }
 
-    @Test("a member that is away is the master of nothing, and of its share again when it is back")
+    @Test("a member loses its slots while it is down and regains them when it returns")
     func absence() throws {
-        let cluster = AskedCluster()
+        let cluster = ClusterModeFixture()
         cluster.stop(2)
         let (masters, isWhole) = try cluster.slots()
         #expect(isWhole && Set(masters.keys) == [7001, 7002])
-        let nodes = try #require(try cluster.face.value("CLUSTER NODES").text)
+        let nodes = try #require(try cluster.client.value("CLUSTER NODES").text)
         let line = nodes.split(separator: "\n").first { $0.contains(":7003@") }
         #expect(line?.hasSuffix("master,fail - 0 0 2 disconnected") == true, "\(nodes)")
-        // It comes back elsewhere.
+        // The member restarts at another address.
         cluster.start(2, at: "10.0.0.33", respPort: 9003, bootEpoch: 8)
         #expect(Set(try cluster.slots().masters.keys) == [7001, 7002, 9003])
-        let after = try #require(try cluster.face.value("CLUSTER NODES").text)
+        let after = try #require(try cluster.client.value("CLUSTER NODES").text)
         #expect(after.contains(" 10.0.0.33:9003@7946 master - "), "\(after)")
     }
 
-    @Test("without a quorum the cluster says that it fails, although one owner is there")
+    @Test("CLUSTER INFO reports failure without a quorum, even if one owner is up")
     func noQuorum() throws {
-        let cluster = AskedCluster()
+        let cluster = ClusterModeFixture()
         cluster.stop(1)
-        #expect(try cluster.face.value("CLUSTER INFO").text?.contains("_state:ok\r\n") == true)
+        #expect(try cluster.client.value("CLUSTER INFO").text?.contains("_state:ok\r\n") == true)
         cluster.stop(2)
-        let info = try #require(try cluster.face.value("CLUSTER INFO").text)
+        let info = try #require(try cluster.client.value("CLUSTER INFO").text)
         #expect(info.contains("cluster_state:fail\r\n") && info.contains("slots_fail:16384\r\n"))
     }
 
-    @Test("MOVED names an owner that is there, at the address where it is now")
+    @Test("MOVED names a reachable owner at its current address")
     func moved() throws {
-        let cluster = AskedCluster(replicas: 1)
+        let cluster = ClusterModeFixture(replicas: 1)
         // Slot 12182 is in partition 761, whose only owner is the third member.
-        #expect(cluster.face.call("GET", "foo") == "-MOVED 12182 10.0.0.3:7003\r\n")
+        #expect(cluster.client.call("GET", "foo") == "-MOVED 12182 10.0.0.3:7003\r\n")
         cluster.start(2, at: "10.0.0.33", respPort: 9003, bootEpoch: 8)
-        #expect(cluster.face.call("GET", "foo") == "-MOVED 12182 10.0.0.33:9003\r\n")
+        #expect(cluster.client.call("GET", "foo") == "-MOVED 12182 10.0.0.33:9003\r\n")
         cluster.stop(2)
-        #expect(cluster.face.call("GET", "foo").hasPrefix("-NOREPLICAS "))
+        #expect(cluster.client.call("GET", "foo").hasPrefix("-NOREPLICAS "))
     }
 
-    @Test("DBSIZE and SCAN tell of a master's own keys, and cursors of others are refused")
+    @Test("DBSIZE and SCAN cover only a master's own keys; other nodes' cursors are rejected")
     func ownKeys() throws {
         let keys = (0..<300).map { "key:\($0)" }
-        let cluster = AskedCluster(keys: keys)
+        let cluster = ClusterModeFixture(keys: keys)
         let mine = keys.filter { Slot(of: Key($0)).partition.number / 64 % 3 == 0 }
-        #expect(try cluster.face.value("DBSIZE") == .integer(Int64(mine.count)))
+        #expect(try cluster.client.value("DBSIZE") == .integer(Int64(mine.count)))
         var found: Set<String> = []
         var cursor = "0"
         repeat {
-            let page = try #require(try cluster.face.value("SCAN \(cursor)").elements)
+            let page = try #require(try cluster.client.value("SCAN \(cursor)").elements)
             cursor = try #require(page[0].text)
             found.formUnion(page[1].elements?.compactMap(\.text) ?? [])
         } while cursor != "0"
         #expect(found == Set(mine))
         let other = ScanCursor(
-            ScanCursor.start(of: Partition(number: 70)), of: AskedCluster.ids[1], since: 7)
-        let refused = cluster.face.call("SCAN", "\(other.number)")
-        #expect(refused.hasPrefix("-ERR cursor \(other.number) was issued by another node"))
+            ScanCursor.start(of: Partition(number: 70)), of: ClusterModeFixture.ids[1], since: 7)
+        let rejected = cluster.client.call("SCAN", "\(other.number)")
+        #expect(rejected.hasPrefix("-ERR cursor \(other.number) was issued by another node"))
     }
 }
 
-@Suite("Cursors of SCAN")
+@Suite("SCAN cursors")
 struct ScanCursorTests {
-    @Test("they fit a double, and mean the same place or one shortly before it")
+    @Test("a cursor fits in a double and decodes to its position or one slightly before")
     func numbers() throws {
         var generator = SeededGenerator(seed: 3)
         let owner = NodeID(high: 4, low: 4)

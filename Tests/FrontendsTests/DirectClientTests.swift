@@ -6,10 +6,10 @@ import Testing
 @testable import GrepvineFrontends
 @testable import NodeTestSupport
 
-@Suite("Frames in which a client asks an owner many things")
+@Suite("Batch frames from direct clients")
 struct DirectClientTests {
-    /// A client's connection to a node, after the greeting.
-    private final class Caller {
+    /// A client's RPC connection to a node, after the handshake.
+    private final class Connection {
         let test = TestNode()
         var session = RPCSession(id: 9, address: "test")
 
@@ -17,7 +17,8 @@ struct DirectClientTests {
             _ = send(.hello, HandshakeHello(role: .client, cluster: "", name: "test").encoded())
         }
 
-        /// What the node answers, in the portions after which it waits for the client to read.
+        /// Sends a frame and returns the node's output, split wherever the node waits for the
+        /// client to read.
         func send(_ kind: FrameKind, _ body: [UInt8]) -> [[UInt8]] {
             var input = IOBuffer()
             input.appendFrame(FrameHeader(kind: kind.rawValue, requestID: 0), body: body)
@@ -37,7 +38,7 @@ struct DirectClientTests {
             .encoded()
     }
 
-    /// The same item so many times, with ids from 0.
+    /// Returns a batch of `count` copies of `item`, with IDs from 0.
     private static func batch(_ item: [UInt8], count: Int) -> [UInt8] {
         (0..<count).flatMap { [UInt8($0), 0, 0, 0, 0, 0, 0, 0] + item }
     }
@@ -45,12 +46,12 @@ struct DirectClientTests {
     private static let key: [UInt8] = [1, 0, UInt8(ascii: "k")]
 
     @Test(
-        "long answers come a megabyte at a time, each of them once (W6)",
+        "large replies are sent about 1 MB at a time, each exactly once (W6)",
         arguments: [60_000, 200_000])
     func pauses(_ size: Int) {
-        let caller = Caller()
-        _ = caller.send(.writeBatch, Self.batch(Self.record(bytes: size), count: 1))
-        let portions = caller.send(.readBatch, Self.batch(Self.key, count: 64))
+        let connection = Connection()
+        _ = connection.send(.writeBatch, Self.batch(Self.record(bytes: size), count: 1))
+        let portions = connection.send(.readBatch, Self.batch(Self.key, count: 64))
         #expect(portions.map(\.count).max() ?? 0 < 1_300_000)
         var ids: [UInt64] = []
         for portion in portions {
@@ -69,18 +70,18 @@ struct DirectClientTests {
             }
         }
         #expect(ids == Array(0..<64))
-        #expect(caller.test.metrics.hits == 64)
+        #expect(connection.test.metrics.hits == 64)
     }
 
     @Test(
-        "too many items, or one that is cut short, end the connection before anything is done",
+        "an oversized or truncated batch closes the connection and executes nothing",
         arguments: [FrameKind.writeBatch, .versionBatch, .readBatch])
-    func refused(_ kind: FrameKind) {
+    func rejected(_ kind: FrameKind) {
         let item = kind == .writeBatch ? Self.record(bytes: 3) : Self.key
         for body in [Self.batch(item, count: 65), Self.batch(item, count: 2).dropLast()] {
-            let caller = Caller()
-            #expect(caller.send(kind, body) == [[]])
-            #expect(caller.session.state == .closing && caller.test.metrics.requests == 0)
+            let connection = Connection()
+            #expect(connection.send(kind, body) == [[]])
+            #expect(connection.session.state == .closing && connection.test.metrics.requests == 0)
         }
     }
 }

@@ -5,14 +5,14 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("GREP of the Redis face")
+@Suite("The GREP command")
 struct RESPGrepTests {
-    static func face() -> TestFace {
-        let face = TestFace(TestNode())
-        _ = face.call("SET", "a/1", "one needle\ntwo\nthree Needle\n")
-        _ = face.call("SET", "a/2", "nothing\n")
-        _ = face.call("SET", "b/1", "two\nfour\nneedle")
-        return face
+    static func client() -> TestRedisClient {
+        let client = TestRedisClient(TestNode())
+        _ = client.call("SET", "a/1", "one needle\ntwo\nthree Needle\n")
+        _ = client.call("SET", "a/2", "nothing\n")
+        _ = client.call("SET", "b/1", "two\nfour\nneedle")
+        return client
     }
 
     private static func line(_ key: String, _ number: Int, _ text: String) -> String {
@@ -27,17 +27,17 @@ struct RESPGrepTests {
             + "$7\r\nreasons\r\n*0\r\n"
     }
 
-    @Test("hits are key, number and text, and the summary comes last, in both protocols")
+    @Test("GREP returns key, line number and text per hit, then a summary, in RESP2 and RESP3")
     func shapes() {
-        let face = Self.face()
+        let client = Self.client()
         let hits =
             "*2\r\n" + Self.line("a/1", 1, "one needle") + Self.line("b/1", 3, "needle")
-        #expect(face.call("GREP", "needle") == "*2\r\n\(hits)*18\r\n" + Self.fields(2, 2))
-        _ = face.call("HELLO", "3")
+        #expect(client.call("GREP", "needle") == "*2\r\n\(hits)*18\r\n" + Self.fields(2, 2))
+        _ = client.call("HELLO", "3")
         let three = Self.fields(2, 2, null: "_").replacing(":1", with: "#t", maxReplacements: 1)
             .replacing("_passed\r\n:0", with: "_passed\r\n#f")
             .replacing("_reached\r\n:0", with: "_reached\r\n#f")
-        #expect(face.call("grep", "needle") == "*2\r\n\(hits)%9\r\n" + three)
+        #expect(client.call("grep", "needle") == "*2\r\n\(hits)%9\r\n" + three)
     }
 
     @Test(
@@ -57,52 +57,52 @@ struct RESPGrepTests {
             ("GREP e IGNORECASE MAX 1 COUNT PREFIX a/1", "*2\r\n$3\r\na/1\r\n:1\r\n"),
         ])
     func options(_ command: String, _ hits: String) throws {
-        let words = command.split(separator: " ").map(String.init)
-        let reply = Self.face().send(TestFace.command(words))
+        let arguments = command.split(separator: " ").map(String.init)
+        let reply = Self.client().send(TestRedisClient.command(arguments))
         let body = try #require(reply.firstRange(of: "$8\r\ncomplete"))
         let head = reply[..<body.lowerBound]
         #expect(head.hasPrefix("*2\r\n*"), "\(reply)")
-        // Behind the lengths of the reply and of the hits.
+        // Skip the array headers of the reply and of the hits.
         let items = head.dropFirst(3).drop { $0 != "\r\n" }.dropFirst()
         #expect(items == hits + "*18\r\n", "\(reply)")
     }
 
-    @Test("JSON paths add up, on this face and over HTTP")
+    @Test("multiple JSON path filters must all match, over RESP and HTTP")
     func jsonPaths() throws {
         let test = TestNode()
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         for number in 1...4 {
             let isEven = number.isMultiple(of: 2)
-            _ = face.call("SET", "k\(number)", "{\"n\":\(number),\"even\":\(isEven)}")
+            _ = client.call("SET", "k\(number)", "{\"n\":\(number),\"even\":\(isEven)}")
         }
         let paths = ["$.n>1", "$.even==true", "$.n<4"]
-        let reply = try face.value(
+        let reply = try client.value(
             "GREP n FILES" + paths.map { " JSONPATH \($0)" }.joined())
         #expect(reply.elements?.first?.elements?.compactMap(\.text) == ["k2"])
         let query = "$.n%3E1&jsonpath=$.even==true&jsonpath=$.n%3C4"
-        let get = TestHTTP(test).get("/v1/grep?pattern=n&files&jsonpath=\(query)")
+        let get = TestHTTPClient(test).get("/v1/grep?pattern=n&files&jsonpath=\(query)")
         #expect(get.lines.first == #"{"type":"document","key":"k2"}"# && get.lines.count == 2)
         let array = paths.map { "\"\($0)\"" }.joined(separator: ",")
-        let post = TestHTTP(test).post(
+        let post = TestHTTPClient(test).post(
             "/v1/grep", "{\"pattern\":\"n\",\"files\":true,\"jsonpath\":[\(array)]}")
         #expect(post.lines == get.lines)
     }
 
-    @Test("lines of context say that they are")
+    @Test("context lines are marked as context")
     func context() throws {
-        let reply = try Self.face().value("GREP four CONTEXT 1")
+        let reply = try Self.client().value("GREP four CONTEXT 1")
         let lines = try #require(reply.elements?.first?.elements)
         let texts = lines.map { $0.elements?.compactMap(\.text).joined(separator: " ") }
         #expect(texts == ["b/1 two context", "b/1 four match", "b/1 needle context"])
     }
 
-    @Test("a limit ends the hits, says so and gives a cursor to go on with (G1)")
+    @Test("LIMIT ends the page, sets limit_reached and returns a cursor (G1)")
     func limit() throws {
-        let face = Self.face()
+        let client = Self.client()
         var cursor = ""
         for key in ["a/1", "b/1"] {
             let next = cursor.isEmpty ? "" : " CURSOR \(cursor)"
-            let reply = try face.value("GREP needle LIMIT 1\(next)")
+            let reply = try client.value("GREP needle LIMIT 1\(next)")
             let lines = try #require(reply.elements?.first?.elements)
             #expect(lines.compactMap { $0.elements?.first?.text } == [key])
             let fields = try #require(reply.elements?.last?.elements)
@@ -114,7 +114,7 @@ struct RESPGrepTests {
     }
 
     @Test(
-        "mistakes are named",
+        "invalid arguments get a specific error",
         arguments: [
             ("GREP a(", "unclosed group"), ("GREP a LIMIT", "limit requires a value"),
             ("GREP a LIMIT x", "limit must be an integer"),
@@ -133,74 +133,74 @@ struct RESPGrepTests {
             ("GREP a ATLEAST k", "atleast requires a key and a version"),
             ("GREP a ATLEAST k 7", "atleast must be a key and a version as returned by Grepvine"),
         ])
-    func mistakes(_ command: String, _ reason: String) throws {
-        guard case .error(let text) = try Self.face().value(command) else {
-            Issue.record("\(command) is no mistake")
+    func invalidArguments(_ command: String, _ reason: String) throws {
+        guard case .error(let text) = try Self.client().value(command) else {
+            Issue.record("\(command) did not fail")
             return
         }
         #expect(text.hasPrefix("ERR ") && text.contains(reason), "\(text)")
     }
 
-    @Test("a pattern that is not UTF-8 is refused")
+    @Test("a pattern that is not UTF-8 is rejected")
     func binaryPattern() {
         let command = Array("*2\r\n$4\r\nGREP\r\n$1\r\n".utf8) + [0xff] + Array("\r\n".utf8)
-        #expect(Self.face().send(command) == "-ERR pattern is not valid UTF-8\r\n")
+        #expect(Self.client().send(command) == "-ERR pattern is not valid UTF-8\r\n")
     }
 
-    @Test("replies keep the order of a pipeline, however it is cut")
+    @Test("pipelined replies keep their order when the input is split at any byte")
     func pipeline() {
         let commands = ["PING", "GREP needle", "GET a/2", "GREP [", "GREP e COUNT", "PING"]
         let bytes = commands.flatMap {
-            TestFace.command($0.split(separator: " ").map(String.init))
+            TestRedisClient.command($0.split(separator: " ").map(String.init))
         }
-        let whole = Self.face().send(bytes)
-        #expect(whole.hasPrefix("+PONG\r\n*2\r\n*2\r\n"))
-        #expect(whole.contains("*18\r\n"))
-        #expect(whole.hasSuffix("+PONG\r\n"))
+        let unsplit = Self.client().send(bytes)
+        #expect(unsplit.hasPrefix("+PONG\r\n*2\r\n*2\r\n"))
+        #expect(unsplit.contains("*18\r\n"))
+        #expect(unsplit.hasSuffix("+PONG\r\n"))
         for split in bytes.indices {
-            let face = Self.face()
-            #expect(face.send(bytes[..<split]) + face.send(bytes[split...]) == whole)
+            let client = Self.client()
+            #expect(client.send(bytes[..<split]) + client.send(bytes[split...]) == unsplit)
         }
     }
 
-    @Test("a reply that would be too large is cut at a document, says so and ends its search (W6)")
+    @Test("an oversized reply is truncated between documents and its search cancelled (W6)")
     func tooLarge() throws {
         let test = TestNode()
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         let line = "needle" + String(repeating: "x", count: 1000) + "\n"
         let value = String(repeating: line, count: 1000)
-        for key in 0..<24 { #expect(face.call("SET", "k\(key + 10)", value) == "+OK\r\n") }
-        let reply = try face.value("GREP needle")
+        for key in 0..<24 { #expect(client.call("SET", "k\(key + 10)", value) == "+OK\r\n") }
+        let reply = try client.value("GREP needle")
         let lines = try #require(reply.elements?.first?.elements)
         let fields = try #require(reply.elements?.last?.elements)
         #expect(lines.count.isMultiple(of: 1000) && (10_000..<20_000).contains(lines.count))
         #expect(fields[7] == .integer(1))
         #expect(fields[11] == .integer(Int64(lines.count / 1000)))
-        // The next page has the rest, and both together have all.
+        // The next page holds all remaining hits.
         let cursor = try #require(fields[9].text)
-        let rest = try face.value("GREP needle CURSOR \(cursor)").elements?.first?.elements
+        let rest = try client.value("GREP needle CURSOR \(cursor)").elements?.first?.elements
         #expect(lines.count + (rest?.count ?? 0) == 24_000)
         let keys = (lines + (rest ?? [])).compactMap { $0.elements?.first?.text }
         #expect(keys == keys.sorted())
         #expect(test.metrics.grep.repliesTruncated == 1)
         #expect(test.cancelledSearches == 1)
-        // The room is there again for the next one.
-        #expect(try face.value("GREP needle").elements?.first?.elements?.count == lines.count)
-        #expect(try face.value("GREP needle COUNT").elements?.first?.elements?.count == 24)
+        // The reply buffer is available again for the next command.
+        #expect(try client.value("GREP needle").elements?.first?.elements?.count == lines.count)
+        #expect(try client.value("GREP needle COUNT").elements?.first?.elements?.count == 24)
     }
 
-    @Test("a document that is too long for a reply alone comes on several pages (W6)")
+    @Test("a document whose hits exceed one reply spans several pages (W6)")
     func longDocument() throws {
         let test = TestNode()
-        let face = TestFace(test)
+        let client = TestRedisClient(test)
         let value = String(repeating: "x\n", count: 300_000)
         for (key, text) in [("a", "x"), ("big", value), ("c", "x")] {
-            #expect(face.call("SET", key, text) == "+OK\r\n")
+            #expect(client.call("SET", key, text) == "+OK\r\n")
         }
         var (found, cursor, pages) = ([String](), "", 0)
         repeat {
             let command = "GREP x" + (cursor.isEmpty ? "" : " CURSOR \(cursor)")
-            let reply = try face.value(command)
+            let reply = try client.value(command)
             for line in try #require(reply.elements?.first?.elements) {
                 let parts = try #require(line.elements)
                 guard case .integer(let number) = parts[1] else { continue }

@@ -6,17 +6,17 @@ import Testing
 @testable import GrepvineFrontends
 @testable import NodeTestSupport
 
-@Suite("The Redis face")
+@Suite("The Redis front end")
 struct RedisConnectionTests {
-    @Test("every command refuses too few and too many arguments and says so")
+    @Test("every command rejects a wrong number of arguments")
     func arity() {
         for spec in RESPCommandSpec.table {
-            let least = abs(spec.arity)
-            var counts = least > 1 ? [least - 1] : []
+            let minCount = abs(spec.arity)
+            var counts = minCount > 1 ? [minCount - 1] : []
             if spec.arity > 0 { counts.append(spec.arity + 1) }
             for count in counts {
-                let words = [spec.name.uppercased()] + Array(repeating: "x", count: count - 1)
-                let reply = TestFace(TestNode()).send(TestFace.command(words))
+                let arguments = [spec.name.uppercased()] + Array(repeating: "x", count: count - 1)
+                let reply = TestRedisClient(TestNode()).send(TestRedisClient.command(arguments))
                 #expect(
                     reply == "-ERR wrong number of arguments for '\(spec.name)' command\r\n")
             }
@@ -25,7 +25,7 @@ struct RedisConnectionTests {
     }
 
     @Test(
-        "replies are Redis's, command by command",
+        "basic commands reply as in Redis",
         arguments: [
             ("PING", "+PONG\r\n"), ("ping hello", "$5\r\nhello\r\n"),
             ("ECHO a", "$1\r\na\r\n"), ("GET absent", "$-1\r\n"), ("SET k v", "+OK\r\n"),
@@ -43,12 +43,12 @@ struct RedisConnectionTests {
             ("SCAN 0", "*2\r\n$1\r\n0\r\n*0\r\n"), ("QUIT", "+OK\r\n"),
         ])
     func replies(_ line: String, _ reply: String) {
-        let words = line.split(separator: " ").map(String.init)
-        #expect(TestFace(TestNode()).send(TestFace.command(words)) == reply)
+        let arguments = line.split(separator: " ").map(String.init)
+        #expect(TestRedisClient(TestNode()).send(TestRedisClient.command(arguments)) == reply)
     }
 
     @Test(
-        "mistakes are named and write nothing",
+        "an invalid command gets a specific error and writes nothing",
         arguments: [
             ("SET k v EX", "ERR syntax error"), ("SET k v EX ten", "ERR value is not an integer"),
             ("SET k v EX 0", "ERR invalid expire time in 'set' command"),
@@ -66,197 +66,198 @@ struct RedisConnectionTests {
             ("CLUSTER MEET", "ERR unknown subcommand"), ("CLIENT KILL", "ERR unknown subcommand"),
             ("NONSENSE a b", "ERR unknown command 'NONSENSE', with args beginning with: 'a' 'b'"),
         ])
-    func mistakes(_ line: String, _ reason: String) throws {
-        let face = TestFace(TestNode())
-        let reply = try face.value(line)
+    func invalidCommands(_ line: String, _ reason: String) throws {
+        let client = TestRedisClient(TestNode())
+        let reply = try client.value(line)
         guard case .error(let text) = reply else {
             Issue.record("\(line) gave \(reply)")
             return
         }
         #expect(text.contains(reason), "\(text)")
-        #expect(try face.value("GET k") == .null)
-        #expect(try face.value("DBSIZE") == .integer(0))
+        #expect(try client.value("GET k") == .null)
+        #expect(try client.value("DBSIZE") == .integer(0))
     }
 
     @Test("HELLO chooses the protocol of everything that follows")
     func hello() throws {
-        let face = TestFace(TestNode())
-        #expect(face.call("GET", "k") == "$-1\r\n")
-        guard case .map(let fields) = try face.value("HELLO 3 SETNAME me") else {
+        let client = TestRedisClient(TestNode())
+        #expect(client.call("GET", "k") == "$-1\r\n")
+        guard case .map(let fields) = try client.value("HELLO 3 SETNAME me") else {
             Issue.record("no map")
             return
         }
         #expect(fields.contains(RESPValue.Pair(.bulk(Array("proto".utf8)), .integer(3))))
-        #expect(face.call("GET", "k") == "_\r\n")
-        #expect(try face.value("CLIENT GETNAME").text == "me")
-        #expect(face.call("CONSISTENCY").hasPrefix("%2\r\n"))
-        #expect(try face.value("HELLO 2").elements?.count == 14)
-        #expect(face.call("GET", "k") == "$-1\r\n")
-        // A refused HELLO changes nothing.
-        #expect(face.call("HELLO", "3", "NOSUCH").hasPrefix("-ERR"))
-        #expect(face.call("GET", "k") == "$-1\r\n")
+        #expect(client.call("GET", "k") == "_\r\n")
+        #expect(try client.value("CLIENT GETNAME").text == "me")
+        #expect(client.call("CONSISTENCY").hasPrefix("%2\r\n"))
+        #expect(try client.value("HELLO 2").elements?.count == 14)
+        #expect(client.call("GET", "k") == "$-1\r\n")
+        // A rejected HELLO changes nothing.
+        #expect(client.call("HELLO", "3", "NOSUCH").hasPrefix("-ERR"))
+        #expect(client.call("GET", "k") == "$-1\r\n")
     }
 
-    /// Some of everything, with binary values, inline commands and empty lines between.
+    /// A mixed pipeline with binary values, inline commands and empty lines.
     private static let pipeline: [UInt8] = {
         var bytes: [UInt8] = []
         for number in 0..<34 {
-            bytes += TestFace.command(["SET", "key:\(number)", "a\r\nb\0c \(number)"])
+            bytes += TestRedisClient.command(["SET", "key:\(number)", "a\r\nb\0c \(number)"])
         }
         bytes += Array("PING \"two words\"\r\n\r\nGET key:3\r\n".utf8)
-        bytes += TestFace.command(["MGET", "key:1", "absent", "key:2"])
-        bytes += TestFace.command(["nonsense"]) + TestFace.command(["GET"])
-        bytes += TestFace.command(["HELLO", "3"]) + TestFace.command(["GET", "absent"])
-        for number in 0..<4 { bytes += TestFace.command(["GET", "key:\(number)"]) }
-        return bytes + Array("QUIT\r\n".utf8) + TestFace.command(["PING"])
+        bytes += TestRedisClient.command(["MGET", "key:1", "absent", "key:2"])
+        bytes += TestRedisClient.command(["nonsense"]) + TestRedisClient.command(["GET"])
+        bytes +=
+            TestRedisClient.command(["HELLO", "3"]) + TestRedisClient.command(["GET", "absent"])
+        for number in 0..<4 { bytes += TestRedisClient.command(["GET", "key:\(number)"]) }
+        return bytes + Array("QUIT\r\n".utf8) + TestRedisClient.command(["PING"])
     }()
 
-    @Test("a pipeline split at any byte gives the same bytes as in one piece")
+    @Test("a pipeline gives the same output when split at any byte")
     func splits() {
-        let whole = TestFace(TestNode()).send(Self.pipeline)
-        #expect(whole.hasPrefix("+OK\r\n") && whole.hasSuffix("+OK\r\n"))
-        // The pipeline leaves the node as it finds it, so one serves for all.
+        let unsplit = TestRedisClient(TestNode()).send(Self.pipeline)
+        #expect(unsplit.hasPrefix("+OK\r\n") && unsplit.hasSuffix("+OK\r\n"))
+        // The pipeline is idempotent, so all splits can share one node.
         let test = TestNode()
         for split in Self.pipeline.indices {
-            let face = TestFace(test)
-            let both = face.send(Self.pipeline[..<split]) + face.send(Self.pipeline[split...])
-            guard both == whole else {
-                Issue.record("split at \(split): \(both.count) of \(whole.count) bytes")
+            let client = TestRedisClient(test)
+            let both = client.send(Self.pipeline[..<split]) + client.send(Self.pipeline[split...])
+            guard both == unsplit else {
+                Issue.record("split at \(split): \(both.count) of \(unsplit.count) bytes")
                 return
             }
         }
-        let face = TestFace(test)
-        #expect(Self.pipeline.map { face.send([$0]) }.joined() == whole)
-        #expect(face.session.isClosing)
+        let client = TestRedisClient(test)
+        #expect(Self.pipeline.map { client.send([$0]) }.joined() == unsplit)
+        #expect(client.session.isClosing)
     }
 
-    @Test("short commands with long answers wait until answers have left (W6)")
-    func longAnswers() {
-        let face = TestFace(TestNode())
+    @Test("commands with large replies pause until the output buffer drains (W6)")
+    func largeReplies() {
+        let client = TestRedisClient(TestNode())
         let value = String(repeating: "v", count: 300_000)
-        #expect(face.call("SET", "k", value) == "+OK\r\n")
+        #expect(client.call("SET", "k", value) == "+OK\r\n")
         var flood: [UInt8] = []
         for _ in 0..<50 {
-            flood += TestFace.command(["GET", "k"]) + Array("PING \"a b\"\r\n".utf8)
+            flood += TestRedisClient.command(["GET", "k"]) + Array("PING \"a b\"\r\n".utf8)
         }
         flood += Array("*2\r\n$4\r\nEC".utf8)
-        var answers = [face.send(flood)]
-        #expect(answers[0].utf8.count < RedisConnection.outputHighWaterMark + 310_000)
-        while answers.count < 100, let last = answers.last, !last.isEmpty {
-            answers.append(face.proceed())
+        var outputs = [client.send(flood)]
+        #expect(outputs[0].utf8.count < RedisConnection.outputHighWaterMark + 310_000)
+        while outputs.count < 100, let last = outputs.last, !last.isEmpty {
+            outputs.append(client.proceed())
         }
-        answers.append(face.send(Array("HO\r\n$1\r\nx\r\n".utf8)))
+        outputs.append(client.send(Array("HO\r\n$1\r\nx\r\n".utf8)))
         let expected =
             String(repeating: "$300000\r\n\(value)\r\n$3\r\na b\r\n", count: 50) + "$1\r\nx\r\n"
-        #expect(answers.joined() == expected)
-        #expect(answers.count > 10)
+        #expect(outputs.joined() == expected)
+        #expect(outputs.count > 10)
     }
 
     @Test("one command may name more keys than are looked up at once")
     func manyKeys() throws {
-        let face = TestFace(TestNode())
+        let client = TestRedisClient(TestNode())
         let keys = (0..<1100).map { "k\($0)" }
-        #expect(face.complete(["MSET"] + keys.flatMap { [$0, "v"] }) == "+OK\r\n")
+        #expect(client.complete(["MSET"] + keys.flatMap { [$0, "v"] }) == "+OK\r\n")
         #expect(
-            face.complete(["MGET"] + keys + ["absent"])
+            client.complete(["MGET"] + keys + ["absent"])
                 == "*1101\r\n" + String(repeating: "$1\r\nv\r\n", count: 1100) + "$-1\r\n")
-        #expect(face.complete(["DEL"] + keys) == ":1100\r\n")
-        #expect(try face.value("DBSIZE") == .integer(0))
+        #expect(client.complete(["DEL"] + keys) == ":1100\r\n")
+        #expect(try client.value("DBSIZE") == .integer(0))
     }
 
-    @Test("a too large argument is refused before it has come, and the next command is answered")
+    @Test("an oversized argument is rejected from its header and the connection stays usable")
     func tooLarge() {
-        let face = TestFace(TestNode())
+        let client = TestRedisClient(TestNode())
         let start = "*5\r\n$3\r\nSET\r\n$1\r\nk\r\n$9000000\r\n"
         #expect(
-            face.send(Array("PING\r\n\(start)".utf8))
+            client.send(Array("PING\r\n\(start)".utf8))
                 == "+PONG\r\n-ERR value is 9000000 bytes, the "
                 + "limit is 8388608 (max-value-size); nothing was written\r\n")
-        // What looks like a command in it is none.
-        let piece = TestFace.command(["SET", "inside", "v"])
-        var rest = Array(repeating: piece, count: 9_000_000 / piece.count).flatMap { $0 }
+        // Commands embedded in the oversized value must not be executed.
+        let embedded = TestRedisClient.command(["SET", "inside", "v"])
+        var rest = Array(repeating: embedded, count: 9_000_000 / embedded.count).flatMap { $0 }
         rest += Array(repeating: UInt8(ascii: "x"), count: 9_000_000 - rest.count)
         rest += Array("\r\n$2\r\nEX\r\n$2\r\n10\r\n".utf8)
         for start in stride(from: 0, to: rest.count, by: 1 << 20) {
-            #expect(face.send(rest[start..<min(start + 1 << 20, rest.count)]) == "")
-            #expect(face.unread < 10)
+            #expect(client.send(rest[start..<min(start + 1 << 20, rest.count)]) == "")
+            #expect(client.unread < 10)
         }
-        #expect(face.call("DBSIZE") == ":0\r\n")
+        #expect(client.call("DBSIZE") == ":0\r\n")
     }
 
     @Test(
-        "MSET writes nothing when a key or a value is refused",
+        "MSET writes nothing when a key or a value is rejected",
         arguments: [(key: 1, value: 70_001), (0, 1), (65_536, 1)])
-    func refusedItem(key: Int, value: Int) {
-        let face = TestFace(TestNode { $0.limits.maxValueSize = 70_000 })
-        let words = [
+    func rejectedItem(key: Int, value: Int) {
+        let client = TestRedisClient(TestNode { $0.limits.maxValueSize = 70_000 })
+        let arguments = [
             "MSET", "a", "1", String(repeating: "k", count: key),
             String(repeating: "v", count: value),
         ]
-        #expect(face.send(TestFace.command(words)).hasPrefix("-ERR "))
-        #expect(face.call("DBSIZE") == ":0\r\n")
+        #expect(client.send(TestRedisClient.command(arguments)).hasPrefix("-ERR "))
+        #expect(client.call("DBSIZE") == ":0\r\n")
     }
 
     @Test(
-        "HTTP ends the connection before a line of its body is looked at",
+        "an HTTP request closes the connection before its body is parsed",
         arguments: [
             "POST / HTTP/1.1\r\nHost: x\r\n\r\n", "GET / HTTP/1.1\r\n\r\n", "Host: x\r\n",
             "host:x\n", "PUT /k HTTP/1.0\n\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "POST\r\n",
             "\r\n\r\nOPTIONS * HTTP/1.1\r\n", "Content-Type: text/plain\r\n\r\n",
         ])
     func http(_ head: String) {
-        let body = Array("SET pwned 1\r\n".utf8) + TestFace.command(["SET", "pwned", "1"])
+        let body = Array("SET pwned 1\r\n".utf8) + TestRedisClient.command(["SET", "pwned", "1"])
         let test = TestNode()
-        let bytes = TestFace.command(["PING"]) + Array(head.utf8) + body
+        let bytes = TestRedisClient.command(["PING"]) + Array(head.utf8) + body
         for split in [0, 16, 20, bytes.count - body.count, bytes.count - 3] {
-            let face = TestFace(test)
-            #expect(face.send(bytes[..<split]) + face.send(bytes[split...]) == "+PONG\r\n")
-            #expect(face.session.isClosing)
+            let client = TestRedisClient(test)
+            #expect(client.send(bytes[..<split]) + client.send(bytes[split...]) == "+PONG\r\n")
+            #expect(client.session.isClosing)
         }
-        #expect(TestFace(test).call("DBSIZE") == ":0\r\n")
+        #expect(TestRedisClient(test).call("DBSIZE") == ":0\r\n")
     }
 
     @Test(
-        "what is no command ends the connection with Redis's words",
+        "a protocol error closes the connection with Redis's error message",
         arguments: [
             ("*x\r\n", "invalid multibulk length"), ("*1\r\n$x\r\n", "invalid bulk length"),
             ("*1\r\n+PING\r\n", "expected '$', got '+'"), ("PING \"a\r\n", "unbalanced quotes"),
             ("*1\r\n$4294967296\r\n", "invalid bulk length"),
         ])
     func protocolErrors(_ bytes: String, _ reason: String) {
-        let face = TestFace(TestNode())
-        let reply = face.send(Array("PING\r\n".utf8) + Array(bytes.utf8))
+        let client = TestRedisClient(TestNode())
+        let reply = client.send(Array("PING\r\n".utf8) + Array(bytes.utf8))
         #expect(reply.hasPrefix("+PONG\r\n-ERR Protocol error: "))
         #expect(reply.contains(reason), "\(reply)")
-        #expect(face.session.isClosing)
-        #expect(face.call("PING") == "")
+        #expect(client.session.isClosing)
+        #expect(client.call("PING") == "")
     }
 
     @Test("SCAN walks every key once, whatever COUNT, and filters by MATCH and TYPE")
     func scan() throws {
-        let face = TestFace(TestNode())
+        let client = TestRedisClient(TestNode())
         let names = (0..<300).map { "user:\($0)" } + (0..<50).map { "item:\($0)" }
-        for name in names { #expect(face.call("SET", name, "v") == "+OK\r\n") }
+        for name in names { #expect(client.call("SET", name, "v") == "+OK\r\n") }
         for options in ["", " COUNT 1", " COUNT 1000"] {
-            #expect(try walk(face, options).sorted() == names.sorted())
+            #expect(try walk(client, options).sorted() == names.sorted())
         }
-        #expect(try walk(face, " MATCH item:*").count == 50)
-        #expect(try walk(face, " MATCH user:1? COUNT 7").count == 10)
-        #expect(try walk(face, " TYPE string").count == 350)
-        #expect(try walk(face, " TYPE list") == [])
-        #expect(try face.value("DBSIZE") == .integer(350))
+        #expect(try walk(client, " MATCH item:*").count == 50)
+        #expect(try walk(client, " MATCH user:1? COUNT 7").count == 10)
+        #expect(try walk(client, " TYPE string").count == 350)
+        #expect(try walk(client, " TYPE list") == [])
+        #expect(try client.value("DBSIZE") == .integer(350))
     }
 
-    private func walk(_ face: TestFace, _ options: String) throws -> [String] {
+    private func walk(_ client: TestRedisClient, _ options: String) throws -> [String] {
         var keys: [String] = []
         var cursor = "0"
         for _ in 0..<5000 {
-            let page = try #require(try face.value("SCAN \(cursor)\(options)").elements)
+            let page = try #require(try client.value("SCAN \(cursor)\(options)").elements)
             keys += (page[1].elements ?? []).compactMap(\.text)
             cursor = page[0].text ?? ""
             if cursor == "0" { return keys }
         }
-        Issue.record("the walk has no end")
+        Issue.record("the scan did not terminate")
         return keys
     }
 }

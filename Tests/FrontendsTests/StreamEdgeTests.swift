@@ -2,23 +2,23 @@ import Testing
 
 @testable import NodeTestSupport
 
-@Suite("Streams at their edges")
+@Suite("Stream edge cases")
 struct StreamEdgeTests {
-    private static let beginning = [
+    private static let setup = [
         "XADD s 1-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >",
     ]
 
-    /// Runs commands on a stream whose only entry is pending, and gives the reply to the last one.
+    /// Runs commands on a stream whose only entry is pending, and returns the last reply.
     private func reply(to lines: [String]) -> String {
-        let face = TestFace(TestNode())
-        let replies = (Self.beginning + lines).map {
-            face.complete($0.split(separator: " ").map(String.init))
+        let client = TestRedisClient(TestNode())
+        let replies = (Self.setup + lines).map {
+            client.complete($0.split(separator: " ").map(String.init))
         }
         return replies.last ?? ""
     }
 
     @Test(
-        "no time or count that a client sets overflows later",
+        "extreme times and counts set by a client do not overflow in later commands",
         arguments: [
             "XSETID s 1-1 ENTRIESADDED", "XCLAIM s g c 0 1-1 IDLE", "XCLAIM s g c 0 1-1 TIME",
             "XCLAIM s g c 0 1-1 RETRYCOUNT",
@@ -32,7 +32,7 @@ struct StreamEdgeTests {
     }
 
     @Test(
-        "deliveries, readers and names are kept as Valkey keeps them",
+        "delivery counts, consumers and entry IDs behave as in Valkey",
         arguments: [
             (["XREADGROUP GROUP g c STREAMS s 0", "XPENDING s g - + 1"], ":0\r\n:2\r\n"),
             (["XREADGROUP GROUP g fresh STREAMS s 0", "XINFO CONSUMERS s g"], "fresh"),

@@ -8,7 +8,7 @@ import Testing
     import Darwin
 #endif
 
-@Suite("Datagrams")
+@Suite("Gossip message encoding")
 struct CodecTests {
     static let envelope = GossipEnvelope(cluster: "garden")
 
@@ -29,7 +29,7 @@ struct CodecTests {
         return metadata
     }
 
-    static let claims: [MembershipUpdate] = [
+    static let updates: [MembershipUpdate] = [
         MembershipUpdate(
             id: NodeID(high: 1, low: 2), name: "rose", address: Address(host: "::1", port: 1),
             state: MemberState(bootEpoch: 5, incarnation: 6, liveness: .alive),
@@ -63,17 +63,17 @@ struct CodecTests {
         return messages.enumerated().map { index, message in
             GossipDatagram(
                 sender: MemberIdentity(id: TestNetwork.id(7), bootEpoch: 1), message: message,
-                updates: Array(claims.prefix(index % 4)),
+                updates: Array(updates.prefix(index % 4)),
                 broadcasts: index % 2 == 0 ? [] : [broadcast])
         }
     }()
 
     static func body(_ datagram: GossipDatagram) -> [UInt8] {
         encoded(
-            datagram.message, sender: 7, claims: datagram.updates, broadcasts: datagram.broadcasts)
+            datagram.message, sender: 7, updates: datagram.updates, broadcasts: datagram.broadcasts)
     }
 
-    @Test("every message comes back as it went, with or without padding", arguments: corpus)
+    @Test("every message round-trips, with or without padding", arguments: corpus)
     func roundTrip(_ datagram: GossipDatagram) {
         let body = Self.body(datagram)
         #expect(GossipDatagram(body[...]) == datagram)
@@ -81,37 +81,39 @@ struct CodecTests {
         #expect(Self.envelope.unwrap(Self.envelope.wrap(body)[...]) == .body(body[...]))
     }
 
-    @Test("the checksum is the CRC-32 that everybody has")
+    @Test("the checksum is the standard CRC-32")
     func checksum() {
         #expect(DatagramChecksum.checksum(Array("123456789".utf8)[...]) == 0xcbf4_3926)
     }
 
-    @Test("no prefix of a body decodes and no prefix of a datagram opens", arguments: corpus)
+    @Test("a truncated body or datagram is rejected", arguments: corpus)
     func prefixes(_ datagram: GossipDatagram) {
         let body = Self.body(datagram)
         for count in body.indices { #expect(GossipDatagram(body[..<count]) == nil) }
-        let sealed = Self.envelope.wrap(body)
-        for count in sealed.indices { #expect(Self.envelope.unwrap(sealed[..<count]) == .corrupt) }
+        let wrapped = Self.envelope.wrap(body)
+        for count in wrapped.indices {
+            #expect(Self.envelope.unwrap(wrapped[..<count]) == .corrupt)
+        }
     }
 
-    @Test("every single corrupted byte is noticed", arguments: corpus)
+    @Test("every single corrupted byte is detected", arguments: corpus)
     func corruption(_ datagram: GossipDatagram) {
-        let sealed = Self.envelope.wrap(Self.body(datagram))
+        let wrapped = Self.envelope.wrap(Self.body(datagram))
         var node = Self.node()
-        for index in sealed.indices {
+        for index in wrapped.indices {
             for mask in [UInt8(0x01), 0x80, 0xff] {
-                var damaged = sealed
-                damaged[index] ^= mask
-                #expect(Self.envelope.unwrap(damaged[...]) == .corrupt)
+                var corrupted = wrapped
+                corrupted[index] ^= mask
+                #expect(Self.envelope.unwrap(corrupted[...]) == .corrupt)
                 var effects: [GossipEffect] = []
                 let source = Address(host: "x", port: 1)
-                node.receive(damaged, from: source, now: .start, into: &effects)
+                node.receive(corrupted, from: source, now: .start, into: &effects)
                 #expect(effects == [.rejected(.undecodable(from: source))])
             }
         }
     }
 
-    @Test("another format is told apart from damage")
+    @Test("an unsupported format is distinguished from corruption")
     func otherFormat() {
         var content = Array(Self.envelope.wrap([]).dropLast(4))
         content[4] = 9
@@ -121,7 +123,7 @@ struct CodecTests {
         #expect(Self.envelope.unwrap(writer.bytes[...]) == .unsupportedFormat(9))
     }
 
-    @Test("counts, names, accusers and metadata beyond their bounds are refused")
+    @Test("counters, names, accusers and metadata over their limits are rejected")
     func bounds() {
         let excessive: [(inout MembershipUpdate) -> Void] = [
             { $0.name = String(repeating: "n", count: GossipLimit.maxMemberNameLength + 1) },
@@ -135,16 +137,16 @@ struct CodecTests {
             },
         ]
         for exceed in excessive {
-            var claim = Self.claims[0]
-            exceed(&claim)
-            #expect(GossipDatagram(encoded(.gossip, sender: 7, claims: [claim])[...]) == nil)
+            var update = Self.updates[0]
+            exceed(&update)
+            #expect(GossipDatagram(encoded(.gossip, sender: 7, updates: [update])[...]) == nil)
         }
         #expect(
             MemberMetadata([UInt8](repeating: 0, count: GossipLimit.maxMetadataSize + 1)[...])
                 == nil)
     }
 
-    @Test("labels that are too long are cut at a character and metadata stays within its bound")
+    @Test("long labels are truncated at a character boundary to fit the metadata limit")
     func longLabels() throws {
         var metadata = Self.metadata
         metadata.zone = String(repeating: "ü", count: 100)
@@ -168,29 +170,30 @@ struct CodecTests {
         return node
     }
 
-    /// Raised for the long runs: `GREPVINE_FUZZ=10000000 swift test --filter CodecTests`.
+    /// The number of fuzzing rounds. For a long run: `GREPVINE_FUZZ=10000000 swift test --filter
+    /// CodecTests`.
     static var rounds: Int {
         guard let text = unsafe getenv("GREPVINE_FUZZ") else { return 5_000 }
         return unsafe Int(String(cString: text)) ?? 5_000
     }
 
-    @Test("hostile datagrams with a good checksum break nothing and grow nothing")
+    @Test("fuzzed datagrams with valid checksums cause no crash or unbounded growth")
     func fuzz() {
-        var dice = SeededGenerator(seed: 99)
+        var generator = SeededGenerator(seed: 99)
         var node = Self.node()
         var now = Instant.start
         var effects: [GossipEffect] = []
         for _ in 0..<Self.rounds {
-            let sealed =
-                Bool.random(using: &dice)
-                ? Self.envelope.wrap(Self.mutated(&dice)) : HeartbeatTests.mutated(&dice)
-            now = now + .milliseconds(Int64.random(in: 0...400, using: &dice))
-            let source = Address(host: "x", port: UInt16.random(in: 1...5, using: &dice))
-            node.receive(sealed, from: source, now: now, into: &effects)
+            let wrapped =
+                Bool.random(using: &generator)
+                ? Self.envelope.wrap(Self.mutated(&generator)) : HeartbeatTests.mutated(&generator)
+            now = now + .milliseconds(Int64.random(in: 0...400, using: &generator))
+            let source = Address(host: "x", port: UInt16.random(in: 1...5, using: &generator))
+            node.receive(wrapped, from: source, now: now, into: &effects)
             node.wake(now: now, into: &effects)
             for effect in effects {
                 if case .send(let bytes, _) = effect { #expect(bytes.count <= 1400) }
-                // What an owner does when somebody lies about this node's lives.
+                // Raise the boot epoch as the enclosing node does when a peer reports a higher one.
                 if case .bootEpochBehind(let known) = effect {
                     node.adopt(bootEpoch: known + 1, now: now)
                 }
@@ -210,11 +213,11 @@ struct CodecTests {
         .differ(
             buckets: .max,
             entries: (0..<3).map { .init(id: NodeID(high: 1, low: $0), fingerprint: $0) }),
-        .updates([], wanted: []), .updates(claims, wanted: [NodeID(high: 1, low: 9)]),
+        .updates([], wanted: []), .updates(updates, wanted: [NodeID(high: 1, low: 9)]),
     ]
 
     @Test(
-        "every message of a stream comes back, and no part of one or more than one decodes",
+        "every stream message round-trips; truncation and trailing bytes are rejected",
         arguments: streams)
     func streamRoundTrip(_ message: GossipStreamMessage) {
         let bytes = message.encoded()
@@ -223,20 +226,21 @@ struct CodecTests {
         #expect(GossipStreamMessage((bytes + [0])[...]) == nil)
     }
 
-    @Test("hostile messages by stream break nothing and grow nothing")
+    @Test("fuzzed stream messages cause no crash or unbounded growth")
     func streamFuzz() {
-        var dice = SeededGenerator(seed: 7)
+        var generator = SeededGenerator(seed: 7)
         var node = Self.node()
         var now = Instant.start
         var effects: [GossipEffect] = []
         for _ in 0..<Self.rounds {
-            var bytes = Self.streams[Int.random(in: 0..<Self.streams.count, using: &dice)].encoded()
-            for _ in 0..<Int.random(in: 0...3, using: &dice) {
-                let index = Int.random(in: bytes.indices, using: &dice)
-                bytes[index] = UInt8.random(in: .min ... .max, using: &dice)
+            var bytes = Self.streams[Int.random(in: 0..<Self.streams.count, using: &generator)]
+                .encoded()
+            for _ in 0..<Int.random(in: 0...3, using: &generator) {
+                let index = Int.random(in: bytes.indices, using: &generator)
+                bytes[index] = UInt8.random(in: .min ... .max, using: &generator)
             }
-            now = now + .milliseconds(Int64.random(in: 0...400, using: &dice))
-            let peer = TestNetwork.id(Int.random(in: 0..<4, using: &dice))
+            now = now + .milliseconds(Int64.random(in: 0...400, using: &generator))
+            let peer = TestNetwork.id(Int.random(in: 0..<4, using: &generator))
             _ = node.receive(stream: bytes[...], from: peer, now: now, into: &effects)
             node.wake(now: now, into: &effects)
             for effect in effects {
@@ -251,19 +255,19 @@ struct CodecTests {
         #expect(node.member(node.id)?.liveness == .alive)
     }
 
-    /// Pure noise, or a good body with bytes changed, cut off or inserted.
-    private static func mutated(_ dice: inout SeededGenerator) -> [UInt8] {
-        if Int.random(in: 0..<4, using: &dice) == 0 {
-            let count = Int.random(in: 0...200, using: &dice)
-            return (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &dice) }
+    /// Returns random bytes, or a valid body with bytes changed, removed or inserted.
+    private static func mutated(_ generator: inout SeededGenerator) -> [UInt8] {
+        if Int.random(in: 0..<4, using: &generator) == 0 {
+            let count = Int.random(in: 0...200, using: &generator)
+            return (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
         }
-        var bytes = body(corpus[Int.random(in: 0..<corpus.count, using: &dice)])
-        for _ in 0..<Int.random(in: 0...4, using: &dice) where !bytes.isEmpty {
-            let index = Int.random(in: bytes.indices, using: &dice)
-            switch Int.random(in: 0..<4, using: &dice) {
+        var bytes = body(corpus[Int.random(in: 0..<corpus.count, using: &generator)])
+        for _ in 0..<Int.random(in: 0...4, using: &generator) where !bytes.isEmpty {
+            let index = Int.random(in: bytes.indices, using: &generator)
+            switch Int.random(in: 0..<4, using: &generator) {
             case 0: bytes.removeSubrange(index...)
-            case 1: bytes.insert(UInt8.random(in: .min ... .max, using: &dice), at: index)
-            default: bytes[index] = UInt8.random(in: .min ... .max, using: &dice)
+            case 1: bytes.insert(UInt8.random(in: .min ... .max, using: &generator), at: index)
+            default: bytes[index] = UInt8.random(in: .min ... .max, using: &generator)
             }
         }
         return bytes

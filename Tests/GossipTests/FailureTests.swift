@@ -2,39 +2,39 @@ import GrepvineDistCore
 import GrepvineGossip
 import Testing
 
-@Suite("Failures")
+@Suite("Failure detection")
 struct FailureTests {
-    struct Crash: Sendable, CustomTestStringConvertible {
+    struct CrashCase: Sendable, CustomTestStringConvertible {
         let name: String
         let nodes: Int
         let configuration: GossipConfiguration
-        /// Survivors notice broken connections at once.
-        let hasEvidence: Bool
+        /// Whether the survivors see their connections to the crashed node break immediately.
+        let hasBrokenConnections: Bool
         let bound: Duration
 
         var testDescription: String { name }
     }
 
     static let crashes = [
-        Crash(
+        CrashCase(
             name: "3 nodes, lan, broken connections", nodes: 3, configuration: .lan,
-            hasEvidence: true, bound: .seconds(3)),
-        Crash(
+            hasBrokenConnections: true, bound: .seconds(3)),
+        CrashCase(
             name: "3 nodes, lan, probes alone", nodes: 3, configuration: .lan,
-            hasEvidence: false, bound: .seconds(5)),
-        Crash(
+            hasBrokenConnections: false, bound: .seconds(5)),
+        CrashCase(
             name: "3 nodes, local, probes alone", nodes: 3, configuration: .local,
-            hasEvidence: false, bound: .milliseconds(1300)),
-        Crash(
+            hasBrokenConnections: false, bound: .milliseconds(1300)),
+        CrashCase(
             name: "2 nodes, local, probes alone", nodes: 2, configuration: .local,
-            hasEvidence: false, bound: .milliseconds(1300)),
-        Crash(
+            hasBrokenConnections: false, bound: .milliseconds(1300)),
+        CrashCase(
             name: "16 nodes, lan, probes alone", nodes: 16, configuration: .lan,
-            hasEvidence: false, bound: .seconds(12)),
+            hasBrokenConnections: false, bound: .seconds(12)),
     ]
 
     @Test("every survivor declares a crashed node dead within the bound", arguments: crashes)
-    func crashIsDetected(_ crash: Crash) throws {
+    func crashIsDetected(_ crash: CrashCase) throws {
         var times: [Duration] = []
         for seed in 0..<10 {
             var network = TestNetwork(seed: UInt64(seed), configuration: crash.configuration)
@@ -43,7 +43,7 @@ struct FailureTests {
             let victim = crash.nodes - 1
             network.crash(victim)
             let survivors = Array(0..<victim)
-            if crash.hasEvidence {
+            if crash.hasBrokenConnections {
                 for index in survivors {
                     network.with(index) {
                         $0.reportUnreachable(TestNetwork.id(victim), now: $1, into: &$2)
@@ -56,12 +56,12 @@ struct FailureTests {
             times.append(try #require(time, "seed \(seed)"))
             #expect(network.agree(survivors))
         }
-        // Nobody is declared dead before it had a real chance to object.
+        // No member is declared dead before it has had time to refute the suspicion.
         #expect(times.min() ?? .zero > crash.configuration.probeInterval * 2)
     }
 
-    @Test("two of three crash together: the last one finds out without a witness")
-    func lastOneStanding() {
+    @Test("the sole survivor of three nodes detects both crashes without confirmations")
+    func soleSurvivor() {
         var network = TestNetwork(seed: 8)
         network.form(3)
         network.crash(1)
@@ -69,7 +69,7 @@ struct FailureTests {
         #expect(network.run(until: .seconds(10)) { $0.agree([0]) } != nil)
     }
 
-    @Test("whoever suspects a member or declares it dead leaves its incarnation alone (S1)")
+    @Test("suspecting a member or declaring it dead does not change its incarnation (S1)")
     func foreignIncarnation() throws {
         var network = TestNetwork(seed: 13)
         network.form(5)
@@ -87,19 +87,19 @@ struct FailureTests {
     func indirectProbes() {
         var network = TestNetwork(seed: 9)
         network.form(4)
-        network.forgetEvents()
+        network.clearEvents()
         network.blocked = [.init(source: 0, target: 3), .init(source: 3, target: 0)]
         network.run(for: .seconds(60))
-        #expect((0..<4).allSatisfy { network.kinds(about: 3, at: $0).isEmpty })
+        #expect((0..<4).allSatisfy { network.eventKinds(about: 3, at: $0).isEmpty })
         #expect(network.agree([0, 1, 2, 3]))
     }
 
-    @Test("with one datagram in ten lost, nobody is declared dead")
+    @Test("no member is declared dead at 10 % packet loss")
     func lossyNetwork() {
         var network = TestNetwork(seed: 10)
         network.form(5)
         network.faults.loss = 0.1
-        network.forgetEvents()
+        network.clearEvents()
         network.run(for: .seconds(120))
         for index in 0..<5 {
             #expect((network.events[index] ?? []).allSatisfy { $0.kind != .died })
@@ -107,12 +107,13 @@ struct FailureTests {
     }
 
     @Test(
-        "a paused node is suspected, refutes when it wakes, and accuses nobody", arguments: 0..<10)
+        "a paused node is suspected, refutes on resuming, and suspects no other member",
+        arguments: 0..<10)
     func shortPause(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.form(5)
         network.run(for: .seconds(3))
-        network.forgetEvents()
+        network.clearEvents()
         network.pause(2)
         let suspected = network.run(until: .seconds(6)) { network in
             [0, 1, 3, 4].contains { network.liveness(of: 2, at: $0) == .suspect }
@@ -126,7 +127,7 @@ struct FailureTests {
         #expect(network.agree([0, 1, 2, 3, 4]))
     }
 
-    @Test("a node that slept until it was declared dead comes back by itself", arguments: 0..<10)
+    @Test("a node that was declared dead while paused rejoins automatically", arguments: 0..<10)
     func longPause(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.form(3)
@@ -136,11 +137,11 @@ struct FailureTests {
         #expect(network.liveness(of: 1, at: 0) == .dead)
         network.resume(1)
         #expect(network.run(until: .seconds(30)) { $0.agree([0, 1, 2]) } != nil)
-        #expect(network.kinds(about: 1, at: 0).last == .recovered)
+        #expect(network.eventKinds(about: 1, at: 0).last == .recovered)
         #expect(network.events[1]?.contains { $0.kind == .died } == false)
     }
 
-    @Test("while the data plane is down a node does not defend itself; then it does (S4)")
+    @Test("a node refutes suspicions only while its data plane is healthy (S4)")
     func unhealthyDataPlane() {
         var network = TestNetwork(seed: 11)
         network.form(4)
@@ -153,19 +154,19 @@ struct FailureTests {
         #expect(network.run(until: .seconds(30)) { $0.agree([0, 1, 2, 3]) } != nil)
     }
 
-    @Test("leaving is told to everybody and is not taken for a crash")
+    @Test("a graceful leave reaches all members and is not treated as a crash")
     func leave() {
         var network = TestNetwork(seed: 12)
         network.form(6)
-        network.forgetEvents()
+        network.clearEvents()
         network.with(5) { $0.leave(now: $1, into: &$2) }
-        let told = network.run(until: .seconds(3)) { network in
+        let elapsed = network.run(until: .seconds(3)) { network in
             (0..<5).allSatisfy { network.liveness(of: 5, at: $0) == .left }
                 && network.nodes[5]?.isDrained == true
         }
-        #expect(told != nil)
+        #expect(elapsed != nil)
         network.crash(5)
         network.run(for: .seconds(60))
-        for index in 0..<5 { #expect(network.kinds(about: 5, at: index) == [.left]) }
+        for index in 0..<5 { #expect(network.eventKinds(about: 5, at: index) == [.left]) }
     }
 }

@@ -2,21 +2,21 @@ import GrepvineDistCore
 import GrepvineGossip
 import Testing
 
-@Suite("Healing by itself")
+@Suite("Automatic recovery of membership")
 struct HealingTests {
-    @Test("a seed's name is looked up until it leads somewhere, and all of its addresses count")
+    @Test("a seed's host name is retried until it resolves, and all its addresses are tried")
     func names() {
         var network = TestNetwork(seed: 1)
         network.names = ["grepvine.example": []]
         for index in 0..<6 { network.start(index, seeds: []) }
         network.run(for: .seconds(20))
         #expect(network.nodes[0]?.isIsolated == true)
-        // Most of what the name leads to is nobody.
+        // Most of the resolved addresses have no running node.
         network.names = ["grepvine.example": [3, 20, 21, 22, 0]]
         #expect(network.run(until: .seconds(20)) { $0.agree(Array(0..<6)) } != nil)
     }
 
-    @Test("islands that one name leads to merge, though each is content with a seed of its own")
+    @Test("two groups behind one seed name merge although each already reaches a seed")
     func nameOfTwoIslands() {
         var network = TestNetwork(seed: 2)
         network.names = ["grepvine.example": [0, 1, 2, 3]]
@@ -28,7 +28,7 @@ struct HealingTests {
         #expect(network.run(until: .seconds(31)) { $0.agree([0, 1, 2, 3]) } != nil)
     }
 
-    @Test("a node that alone is left looks its seed's name up again and follows it")
+    @Test("an isolated node resolves its seed's host name again and follows the new address")
     func nameMoves() {
         var network = TestNetwork(seed: 3)
         network.names = ["grepvine.example": [1]]
@@ -42,7 +42,9 @@ struct HealingTests {
         #expect(network.run(until: .seconds(21)) { $0.agree([0, 2]) } != nil)
     }
 
-    @Test("halves that start while the network is cut between them merge (S3)", arguments: 0..<8)
+    @Test(
+        "two halves that start during a network partition merge after it heals (S3)",
+        arguments: 0..<8)
     func bootedApart(_ seed: Int) {
         let count = 4 + seed
         let all = Array(0..<count)
@@ -62,11 +64,11 @@ struct HealingTests {
         #expect(network.agree(Array(0..<count / 2)))
         network.heal()
         #expect(network.run(until: .seconds(30)) { $0.agree(all) } != nil)
-        // Nobody had to refute anything: an unheard member is not accused of being dead.
+        // No refutation was needed: a member that was never heard from is not gossiped as dead.
         #expect(all.allSatisfy { network.nodes[$0]?.statistics.refutations == 0 })
     }
 
-    @Test("the highest protocol that all live members know is what the cluster speaks")
+    @Test("the cluster uses the highest protocol version that all live members support")
     func protocols() {
         var network = TestNetwork(seed: 5)
         for (index, range) in [(1, 3), (2, 4), (1, 2)].enumerated() {
@@ -84,37 +86,38 @@ struct HealingTests {
         #expect((0..<2).allSatisfy { network.nodes[$0]?.commonProtocol == 3 })
     }
 
-    @Test("claims that nobody could have made are dropped and counted, and poison nothing")
-    func poison() {
+    @Test("implausible membership updates are dropped and counted, and change no state")
+    func implausibleUpdates() {
         var network = TestNetwork(seed: 6)
         network.form(3)
         network.with(0) { node, _, _ in node.maxBootEpoch = 1000 }
-        func claim(_ subject: Int, _ boot: UInt64, _ incarnation: UInt64) -> MembershipUpdate {
+        func update(_ subject: Int, _ boot: UInt64, _ incarnation: UInt64) -> MembershipUpdate {
             MembershipUpdate(
                 id: TestNetwork.id(subject), name: "x", address: TestNetwork.address(subject),
                 state: MemberState(bootEpoch: boot, incarnation: incarnation, liveness: .dead))
         }
-        let claims = [
-            claim(1, 1001, 0), claim(0, 1001, 0), claim(2, 5, GossipLimit.maxIncarnationJump + 1),
-            claim(9, 1, GossipLimit.maxIncarnationJump + 1), claim(9, GossipLimit.maxCounter, 0),
+        let updates = [
+            update(1, 1001, 0), update(0, 1001, 0),
+            update(2, 5, GossipLimit.maxIncarnationJump + 1),
+            update(9, 1, GossipLimit.maxIncarnationJump + 1), update(9, GossipLimit.maxCounter, 0),
         ]
-        network.tell(0, claims, from: 1)
-        #expect(network.nodes[0]?.statistics.implausible == claims.count)
+        network.deliverUpdates(0, updates, from: 1)
+        #expect(network.nodes[0]?.statistics.implausible == updates.count)
         #expect(network.agree([0, 1, 2]))
         #expect(
             network.effects[0]?.contains { if case .bootEpochBehind = $0 { true } else { false } }
                 != true)
     }
 
-    @Test("a node whose counters somebody drove up starts a new life below the limits")
-    func drivenUp() {
+    @Test("a node whose incarnation was inflated resets it with a new boot epoch")
+    func inflatedIncarnation() {
         var network = TestNetwork(seed: 7)
         network.form(2)
-        let claim = MembershipUpdate(
+        let update = MembershipUpdate(
             id: TestNetwork.id(0), name: "node0", address: TestNetwork.address(0),
             state: MemberState(
                 bootEpoch: 1, incarnation: GossipLimit.maxIncarnationJump, liveness: .suspect))
-        network.tell(0, [claim], from: 1)
+        network.deliverUpdates(0, [update], from: 1)
         #expect(network.effects[0]?.contains(.bootEpochBehind(known: 1)) == true)
         network.with(0) { node, now, _ in node.adopt(bootEpoch: 2, now: now) }
         #expect(

@@ -16,7 +16,7 @@ struct HeartbeatTests {
         .ack(nonce: 1, digest: .max), .ack(nonce: .max, digest: 0),
     ]
 
-    @Test("every one comes back as it went, in 46 or 26 bytes", arguments: corpus)
+    @Test("a ping round-trips in 46 bytes and an ack in 26", arguments: corpus)
     func roundTrip(_ heartbeat: Heartbeat) {
         let bytes = Self.envelope.wrap(heartbeat)
         #expect(Self.envelope.unwrap(bytes[...]) == .heartbeat(heartbeat))
@@ -26,31 +26,31 @@ struct HeartbeatTests {
     }
 
     @Test(
-        "no part of one, no longer one, none with a changed byte and none of another cluster opens",
+        "a truncated, extended, corrupted or foreign-cluster heartbeat is rejected",
         arguments: corpus)
-    func damage(_ heartbeat: Heartbeat) {
+    func corruption(_ heartbeat: Heartbeat) {
         let bytes = Self.envelope.wrap(heartbeat)
         for count in bytes.indices { #expect(Self.envelope.unwrap(bytes[..<count]) == .corrupt) }
         #expect(Self.envelope.unwrap((bytes + [0])[...]) == .corrupt)
         for index in bytes.indices {
             for mask in [UInt8(0x01), 0x80, 0xff] {
-                var damaged = bytes
-                damaged[index] ^= mask
-                #expect(Self.envelope.unwrap(damaged[...]) == .corrupt)
+                var corrupted = bytes
+                corrupted[index] ^= mask
+                #expect(Self.envelope.unwrap(corrupted[...]) == .corrupt)
             }
         }
         #expect(GossipEnvelope(cluster: "orchard").unwrap(bytes[...]) == .corrupt)
     }
 
-    @Test("one that is longer than it says is refused even with a good checksum", arguments: corpus)
+    @Test("a heartbeat with trailing bytes is rejected despite a valid checksum", arguments: corpus)
     func trailing(_ heartbeat: Heartbeat) {
         var content = Array(Self.envelope.wrap(heartbeat).dropLast(4))
         content.append(0)
-        #expect(Self.envelope.unwrap(Self.closed(content)[...]) == .corrupt)
+        #expect(Self.envelope.unwrap(Self.withChecksum(content)[...]) == .corrupt)
     }
 
-    @Test("a cluster at rest sends nothing but heartbeats, one of each a node and second (S5)")
-    func rest() {
+    @Test("an idle cluster sends only one ping and one ack per node per second (S5)")
+    func steadyState() {
         var network = TestNetwork(seed: 3)
         network.form(8)
         network.run(for: .seconds(30))
@@ -64,13 +64,13 @@ struct HeartbeatTests {
         #expect(bytes() - before <= (46 + 26) * 101 * 8)
     }
 
-    @Test("only the member that is meant answers, and only with the nonce of its question")
-    func meant() {
+    @Test("only the target of a ping replies, and its ack echoes the nonce")
+    func onlyTargetReplies() {
         var network = TestNetwork(seed: 4)
         network.form(2)
         network.run(for: .seconds(20))
         let envelope = GossipEnvelope(cluster: "test")
-        for (target, answers) in [(0, 1), (1, 0), (5, 0)] {
+        for (target, replyCount) in [(0, 1), (1, 0), (5, 0)] {
             let ping = Heartbeat.ping(
                 sender: TestNetwork.id(1), nonce: 77,
                 target: Heartbeat.shortID(of: TestNetwork.id(target)), digest: 0)
@@ -83,14 +83,14 @@ struct HeartbeatTests {
                     else { return nil }
                     return heartbeat
                 }
-                #expect(sent.count == answers)
+                #expect(sent.count == replyCount)
                 for case .ack(let nonce, _) in sent { #expect(nonce == 77) }
                 effects = []
             }
         }
     }
 
-    @Test("a made-up ack proves nothing: the member that is silent is suspected all the same")
+    @Test("a forged ack does not keep a crashed member alive")
     func forgedAck() {
         var network = TestNetwork(seed: 5)
         network.form(3)
@@ -110,22 +110,22 @@ struct HeartbeatTests {
         #expect((0..<2).allSatisfy { network.liveness(of: 2, at: $0) == .dead })
     }
 
-    /// A heartbeat with bytes changed, cut off or added, and mostly with a good checksum.
-    static func mutated(_ dice: inout SeededGenerator) -> [UInt8] {
+    /// Returns a heartbeat with bytes changed, removed or inserted, usually with a valid checksum.
+    static func mutated(_ generator: inout SeededGenerator) -> [UInt8] {
         var content = Array(
-            envelope.wrap(corpus[Int.random(in: 0..<corpus.count, using: &dice)]).dropLast(4))
-        for _ in 0..<Int.random(in: 0...3, using: &dice) where content.count > 5 {
-            let index = Int.random(in: 5..<content.count, using: &dice)
-            switch Int.random(in: 0..<5, using: &dice) {
+            envelope.wrap(corpus[Int.random(in: 0..<corpus.count, using: &generator)]).dropLast(4))
+        for _ in 0..<Int.random(in: 0...3, using: &generator) where content.count > 5 {
+            let index = Int.random(in: 5..<content.count, using: &generator)
+            switch Int.random(in: 0..<5, using: &generator) {
             case 0: content.removeSubrange(index...)
-            case 1: content.insert(UInt8.random(in: .min ... .max, using: &dice), at: index)
-            default: content[index] = UInt8.random(in: .min ... .max, using: &dice)
+            case 1: content.insert(UInt8.random(in: .min ... .max, using: &generator), at: index)
+            default: content[index] = UInt8.random(in: .min ... .max, using: &generator)
             }
         }
-        return Int.random(in: 0..<8, using: &dice) == 0 ? content : closed(content)
+        return Int.random(in: 0..<8, using: &generator) == 0 ? content : withChecksum(content)
     }
 
-    private static func closed(_ content: [UInt8]) -> [UInt8] {
+    private static func withChecksum(_ content: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(raw: content)
         writer.write(DatagramChecksum.checksum((Array("garden".utf8) + content)[...]))

@@ -7,7 +7,8 @@ struct JoinTests {
     @Test("three nodes started together find one another from any seed order", arguments: 0..<27)
     func threeFromAnySeeds(_ number: Int) {
         var network = TestNetwork(seed: UInt64(number))
-        // Each names one node; naming itself is ignored. Two distinct links connect three nodes.
+        // Each node has one seed, which is ignored if it is the node itself. Two distinct links
+        // connect three nodes.
         let named = [number % 3, number / 3 % 3, number / 9]
         let links = Set((0..<3).filter { named[$0] != $0 }.map { Set([$0, named[$0]]) })
         for index in 0..<3 { network.start(index, seeds: [named[index]]) }
@@ -15,7 +16,7 @@ struct JoinTests {
         #expect((time != nil) == (links.count >= 2), "seeds \(named)")
     }
 
-    @Test("a lossy network only delays the joining", arguments: 0..<20)
+    @Test("packet loss only delays joining", arguments: 0..<20)
     func joinUnderLoss(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.faults = .init(loss: 0.2, duplication: 0.1, delay: 100_000...80_000_000)
@@ -32,7 +33,7 @@ struct JoinTests {
         #expect(network.run(until: .seconds(10)) { $0.agree(Array(0..<64)) } != nil)
     }
 
-    @Test("islands merge when a seed that was down comes up late")
+    @Test("separate groups merge when a seed that was down starts late")
     func lateSeed() {
         var network = TestNetwork(seed: 4)
         network.start(0, seeds: [2])
@@ -44,7 +45,7 @@ struct JoinTests {
         #expect(network.run(until: .seconds(31)) { $0.agree([0, 1, 2, 3]) } != nil)
     }
 
-    @Test("a node alone keeps calling its seed, at most every five seconds")
+    @Test("an isolated node keeps retrying its seed, backing off to five seconds")
     func isolatedRetries() {
         var network = TestNetwork(seed: 5)
         network.start(0, seeds: [1])
@@ -56,7 +57,7 @@ struct JoinTests {
         #expect(network.run(until: .seconds(6)) { $0.agree([0, 1]) } != nil)
     }
 
-    @Test("no answer to a stranger is longer than its question (S6)")
+    @Test("a reply to an unknown sender is never larger than the request (S6)")
     func noAmplification() {
         var network = TestNetwork(seed: 6)
         network.form(12)
@@ -69,15 +70,15 @@ struct JoinTests {
         ]
         for message in messages {
             for padding in [0, 100, 700, 1300] {
-                let question = envelope.wrap(
+                let request = envelope.wrap(
                     encoded(message, sender: 99) + [UInt8](repeating: 0, count: padding))
                 network.with(0) { node, now, effects in
-                    node.receive(question, from: stranger, now: now, into: &effects)
-                    let answered = effects.reduce(0) { sum, effect in
+                    node.receive(request, from: stranger, now: now, into: &effects)
+                    let replyBytes = effects.reduce(0) { sum, effect in
                         guard case .send(let bytes, _) = effect else { return sum }
                         return sum + bytes.count
                     }
-                    #expect(answered <= question.count, "\(message)")
+                    #expect(replyBytes <= request.count, "\(message)")
                     effects = []
                 }
             }
@@ -85,9 +86,9 @@ struct JoinTests {
     }
 }
 
-/// A body as an old or a hostile sender might write it.
+/// Encodes a datagram body without validation, as an outdated or malicious sender might.
 func encoded(
-    _ message: GossipMessage, sender: Int, bootEpoch: UInt64 = 1, claims: [MembershipUpdate] = [],
+    _ message: GossipMessage, sender: Int, bootEpoch: UInt64 = 1, updates: [MembershipUpdate] = [],
     broadcasts: [GossipBroadcast] = []
 ) -> [UInt8] {
     var writer = ByteWriter()
@@ -95,8 +96,8 @@ func encoded(
     writer.write(TestNetwork.id(sender).low)
     writer.write(bootEpoch)
     message.encode(into: &writer)
-    writer.write(UInt8(claims.count))
-    for claim in claims { claim.encode(into: &writer) }
+    writer.write(UInt8(updates.count))
+    for update in updates { update.encode(into: &writer) }
     writer.write(UInt8(broadcasts.count))
     for broadcast in broadcasts { broadcast.encode(into: &writer) }
     return writer.bytes

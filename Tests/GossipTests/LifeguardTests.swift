@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Lifeguard")
 struct LifeguardTests {
-    @Test("health stretches times up to its limit and never below themselves")
+    @Test("the local health score scales timeouts between 1 and the configured limit")
     func score() {
         var health = LocalHealth(limit: 3)
         health.adjust(-1)
@@ -18,7 +18,7 @@ struct LifeguardTests {
         #expect(health.score == 0)
     }
 
-    @Test("helpers that cannot reach the target either say so, and nobody's health suffers")
+    @Test("intermediaries that cannot reach the target send nacks, so health is unaffected")
     func nacks() {
         var network = TestNetwork(seed: 1)
         network.form(6)
@@ -33,7 +33,7 @@ struct LifeguardTests {
         #expect((0..<5).allSatisfy { network.nodes[$0]?.health.score == 0 })
     }
 
-    @Test("a node that hears nobody any more probes ever more rarely, and recovers")
+    @Test("a node that receives no datagrams slows its probes, and recovers after healing")
     func isolatedNodeSlowsDown() {
         var network = TestNetwork(seed: 2)
         network.form(6)
@@ -49,8 +49,10 @@ struct LifeguardTests {
         #expect(network.nodes[5]?.health.score == 0)
     }
 
-    @Test("without nacks from those that were asked, the asker doubts itself", arguments: [0, 3])
-    func blame(nacks: Int) {
+    @Test(
+        "each missing nack from an intermediary worsens the prober's health score",
+        arguments: [0, 3])
+    func healthPenalty(nacks: Int) {
         var probe = Probe(
             target: NodeID(high: 1, low: 1), nonce: 1, sent: .start, deadline: .start)
         #expect(probe.healthPenalty == 1)
@@ -59,22 +61,22 @@ struct LifeguardTests {
         #expect(probe.healthPenalty == 3 - nacks)
     }
 
-    @Test("a ping tells a suspect that it is one, unless buddies are switched off")
+    @Test("a ping notifies a suspect of the suspicion only if the buddy system is enabled")
     func buddy() {
-        func tells(_ lifeguard: LifeguardFeatures) -> Bool {
+        func notifiesSuspect(_ lifeguard: LifeguardFeatures) -> Bool {
             var configuration = GossipConfiguration.lan
             configuration.lifeguard = lifeguard
             var network = TestNetwork(seed: 3, configuration: configuration)
             network.form(3)
             let suspect = TestNetwork.id(2)
-            let claim = MembershipUpdate(
+            let update = MembershipUpdate(
                 id: suspect, name: "node2", address: TestNetwork.address(2),
                 state: MemberState(bootEpoch: 1, incarnation: 0, liveness: .suspect),
                 accusers: [TestNetwork.id(1)])
-            network.tell(0, [claim], from: 1)
-            var told: [MembershipUpdate] = []
+            network.deliverUpdates(0, [update], from: 1)
+            var piggybacked: [MembershipUpdate] = []
             network.with(0) { node, now, effects in
-                // Nothing is left to be told by gossip.
+                // Empty the dissemination queue, so that only the buddy system can add the update.
                 node.dissemination = DisseminationQueue()
                 effects = []
                 node.send(
@@ -83,15 +85,15 @@ struct LifeguardTests {
                 guard case .send(let bytes, _)? = effects.first,
                     case .body(let body) = GossipEnvelope(cluster: "test").unwrap(bytes[...])
                 else { return }
-                told = GossipDatagram(body)?.updates ?? []
+                piggybacked = GossipDatagram(body)?.updates ?? []
             }
-            return told.contains { $0.id == suspect && $0.state.liveness == .suspect }
+            return piggybacked.contains { $0.id == suspect && $0.state.liveness == .suspect }
         }
-        #expect(tells(.buddy))
-        #expect(!tells([]))
+        #expect(notifiesSuspect(.buddy))
+        #expect(!notifiesSuspect([]))
     }
 
-    @Test("plain SWIM's suspicions last the shortest time, whoever accuses")
+    @Test("plain SWIM uses the minimum suspicion timeout regardless of confirmations")
     func withoutSuspicion() {
         var configuration = GossipConfiguration.lan
         configuration.lifeguard = [.probe, .buddy]
@@ -104,19 +106,19 @@ struct LifeguardTests {
         #expect(suspicion.deadline(otherAliveCount: 0) == shortest)
     }
 
-    @Test("a member whose datagrams are all lost is kept alive by its streams")
+    @Test("stream probes keep a member alive when all its datagrams are lost")
     func streamProbe() {
         var network = TestNetwork(seed: 4)
         network.form(5)
         network.connectStreams()
         network.run(for: .seconds(10))
-        network.forgetEvents()
+        network.clearEvents()
         network.blocked = Set((0..<4).map { TestNetwork.Link(source: 4, target: $0) })
         network.run(for: .seconds(60))
-        #expect((0..<4).allSatisfy { network.kinds(about: 4, at: $0).isEmpty })
-        let answers = (0..<4).reduce(0) { $0 + (network.nodes[$1]?.statistics.streamAcks ?? 0) }
-        #expect(answers > 0)
-        // Without streams the same loss is death.
+        #expect((0..<4).allSatisfy { network.eventKinds(about: 4, at: $0).isEmpty })
+        let acks = (0..<4).reduce(0) { $0 + (network.nodes[$1]?.statistics.streamAcks ?? 0) }
+        #expect(acks > 0)
+        // Without streams, the same loss gets the member declared dead.
         network.hasStreams = false
         network.run(for: .seconds(60))
         #expect((0..<4).allSatisfy { network.liveness(of: 4, at: $0) == .dead })

@@ -3,23 +3,23 @@ import Testing
 
 @testable import GrepvineGossip
 
-@Suite("Merging claims")
+@Suite("Merging membership updates")
 struct MergeTests {
-    static func standing(
+    static func state(
         _ boot: UInt64, _ incarnation: UInt64, _ liveness: MemberStatus.Liveness
     ) -> MemberState {
         MemberState(bootEpoch: boot, incarnation: incarnation, liveness: liveness)
     }
 
-    /// From the weakest to the strongest belief.
+    /// Member states in ascending order of precedence.
     static let ascending: [MemberState] = [
-        standing(1, 0, .alive), standing(1, 0, .suspect), standing(1, 0, .dead),
-        standing(1, 0, .left), standing(1, 1, .alive), standing(1, 1, .suspect),
-        standing(1, 9, .left), standing(2, 0, .alive), standing(2, 0, .dead),
-        standing(3, 0, .suspect),
+        state(1, 0, .alive), state(1, 0, .suspect), state(1, 0, .dead),
+        state(1, 0, .left), state(1, 1, .alive), state(1, 1, .suspect),
+        state(1, 9, .left), state(2, 0, .alive), state(2, 0, .dead),
+        state(3, 0, .suspect),
     ]
 
-    @Test("boot epoch, then incarnation, then alive < suspect < dead < left (S1)")
+    @Test("states order by boot epoch, incarnation, then alive < suspect < dead < left (S1)")
     func order() {
         for (low, left) in Self.ascending.enumerated() {
             for (high, right) in Self.ascending.enumerated() {
@@ -29,30 +29,29 @@ struct MergeTests {
         }
     }
 
-    static func claim(_ standing: MemberState, metadata version: UInt64? = nil) -> MembershipUpdate
-    {
+    static func update(_ state: MemberState, metadata version: UInt64? = nil) -> MembershipUpdate {
         var metadata = MemberMetadata()
-        metadata.topologyEpoch = standing.bootEpoch * 100 + (version ?? 0)
+        metadata.topologyEpoch = state.bootEpoch * 100 + (version ?? 0)
         return MembershipUpdate(
-            id: NodeID(high: 0, low: 1), name: "life\(standing.bootEpoch)",
-            address: Address(host: "h", port: UInt16(standing.bootEpoch)), state: standing,
+            id: NodeID(high: 0, low: 1), name: "life\(state.bootEpoch)",
+            address: Address(host: "h", port: UInt16(state.bootEpoch)), state: state,
             versionedMetadata: version.map { VersionedMetadata(version: $0, metadata: metadata) })
     }
 
-    static func peer(_ claim: MembershipUpdate) -> MemberRecord {
-        MemberRecord(claim, now: .start, retry: Backoff(first: .start, delay: .zero))
+    static func peer(_ update: MembershipUpdate) -> MemberRecord {
+        MemberRecord(update, now: .start, retry: Backoff(first: .start, delay: .zero))
     }
 
-    @Test("claims merge to the same belief in every order of arrival", arguments: 0..<200)
+    @Test("updates merge to the same state in every order of arrival", arguments: 0..<200)
     func everyOrder(_ seed: UInt64) {
-        var dice = SeededGenerator(seed: seed)
-        // Each life has its own metadata, which every claim of the highest life carries or not.
-        let claims = Self.ascending.flatMap { standing in
-            [Self.claim(standing), Self.claim(standing, metadata: 1 + standing.incarnation)]
+        var generator = SeededGenerator(seed: seed)
+        // Each boot has its own metadata. Every state appears once with metadata and once without.
+        let updates = Self.ascending.flatMap { state in
+            [Self.update(state), Self.update(state, metadata: 1 + state.incarnation)]
         }
-        let shuffled = claims.shuffled(using: &dice)
+        let shuffled = updates.shuffled(using: &generator)
         var merged = Self.peer(shuffled[0])
-        for claim in shuffled { _ = merged.merge(claim) }
+        for update in shuffled { _ = merged.merge(update) }
         #expect(merged.state == Self.ascending.last)
         #expect(merged.name == "life3")
         #expect(merged.address.port == 3)
@@ -64,55 +63,55 @@ struct MergeTests {
         let from: MemberState
         let to: MemberState
         let event: MemberEvent.Kind?
-        let isNews: Bool
+        let changesState: Bool
     }
 
     static let cases = [
-        Case(from: standing(1, 0, .alive), to: standing(1, 0, .alive), event: nil, isNews: false),
-        Case(from: standing(1, 0, .alive), to: standing(1, 1, .alive), event: nil, isNews: true),
+        Case(from: state(1, 0, .alive), to: state(1, 0, .alive), event: nil, changesState: false),
+        Case(from: state(1, 0, .alive), to: state(1, 1, .alive), event: nil, changesState: true),
         Case(
-            from: standing(1, 0, .alive), to: standing(1, 0, .suspect), event: .suspected,
-            isNews: true),
+            from: state(1, 0, .alive), to: state(1, 0, .suspect), event: .suspected,
+            changesState: true),
         Case(
-            from: standing(1, 0, .suspect), to: standing(1, 1, .suspect), event: nil, isNews: true),
+            from: state(1, 0, .suspect), to: state(1, 1, .suspect), event: nil, changesState: true),
         Case(
-            from: standing(1, 0, .suspect), to: standing(1, 1, .alive), event: .recovered,
-            isNews: true),
-        Case(from: standing(1, 0, .suspect), to: standing(1, 0, .dead), event: .died, isNews: true),
-        Case(from: standing(1, 0, .dead), to: standing(1, 0, .alive), event: nil, isNews: false),
+            from: state(1, 0, .suspect), to: state(1, 1, .alive), event: .recovered,
+            changesState: true),
+        Case(from: state(1, 0, .suspect), to: state(1, 0, .dead), event: .died, changesState: true),
+        Case(from: state(1, 0, .dead), to: state(1, 0, .alive), event: nil, changesState: false),
         Case(
-            from: standing(1, 0, .dead), to: standing(1, 1, .alive), event: .recovered,
-            isNews: true),
-        Case(from: standing(1, 0, .left), to: standing(1, 0, .dead), event: nil, isNews: false),
+            from: state(1, 0, .dead), to: state(1, 1, .alive), event: .recovered,
+            changesState: true),
+        Case(from: state(1, 0, .left), to: state(1, 0, .dead), event: nil, changesState: false),
         Case(
-            from: standing(1, 5, .left), to: standing(2, 0, .alive), event: .restarted,
-            isNews: true),
-        Case(from: standing(2, 0, .alive), to: standing(1, 9, .left), event: nil, isNews: false),
-        Case(from: standing(1, 0, .alive), to: standing(2, 0, .dead), event: .died, isNews: true),
+            from: state(1, 5, .left), to: state(2, 0, .alive), event: .restarted,
+            changesState: true),
+        Case(from: state(2, 0, .alive), to: state(1, 9, .left), event: nil, changesState: false),
+        Case(from: state(1, 0, .alive), to: state(2, 0, .dead), event: .died, changesState: true),
     ]
 
-    @Test("each transition is announced as what it is", arguments: cases)
+    @Test("each state transition produces the matching event", arguments: cases)
     func transitions(_ row: Case) {
-        var peer = Self.peer(Self.claim(row.from))
-        let merge = peer.merge(Self.claim(row.to))
+        var peer = Self.peer(Self.update(row.from))
+        let merge = peer.merge(Self.update(row.to))
         #expect(merge.event == row.event)
-        #expect(merge.stateChanged == row.isNews)
+        #expect(merge.stateChanged == row.changesState)
         #expect(peer.state == max(row.from, row.to))
     }
 
-    @Test("metadata of an earlier life never returns")
+    @Test("metadata from a previous boot is ignored")
     func oldMetadata() {
-        var peer = Self.peer(Self.claim(Self.standing(2, 0, .alive), metadata: 1))
-        #expect(peer.merge(Self.claim(Self.standing(1, 0, .alive), metadata: 50)).isEmpty)
+        var peer = Self.peer(Self.update(Self.state(2, 0, .alive), metadata: 1))
+        #expect(peer.merge(Self.update(Self.state(1, 0, .alive), metadata: 50)).isEmpty)
         #expect(peer.versionedMetadata.metadata.topologyEpoch == 201)
     }
 
-    @Test("who comes and who goes may change when a suspicion ends, so timers are looked at anew")
+    @Test("inserting or removing a member raises the revision, so timers are recomputed")
     func revision() {
         func peer(_ index: UInt64, _ liveness: MemberStatus.Liveness) -> MemberRecord {
-            var claim = Self.claim(Self.standing(1, 0, liveness), metadata: 1)
-            claim.id = NodeID(high: index, low: 0)
-            return Self.peer(claim)
+            var update = Self.update(Self.state(1, 0, liveness), metadata: 1)
+            update.id = NodeID(high: index, low: 0)
+            return Self.peer(update)
         }
         var table = MemberTable()
         var revisions = [table.revision]
@@ -127,14 +126,14 @@ struct MergeTests {
         #expect(zip(revisions, revisions.dropFirst()).allSatisfy(<))
     }
 
-    @Test("the table's digest depends on what is believed, not on how it was learned")
+    @Test("the member table's digest depends on its contents, not on the order of updates")
     func digest() {
         var forward = MemberTable()
         var backward = MemberTable()
         func peer(_ index: Int) -> MemberRecord {
-            var claim = Self.claim(Self.standing(1, UInt64(index), .alive), metadata: 1)
-            claim.id = NodeID(high: UInt64(index), low: 0)
-            return Self.peer(claim)
+            var update = Self.update(Self.state(1, UInt64(index), .alive), metadata: 1)
+            update.id = NodeID(high: UInt64(index), low: 0)
+            return Self.peer(update)
         }
         for index in 0..<20 { forward.insert(peer(index)) }
         for index in (0..<20).reversed() { backward.insert(peer(index)) }

@@ -2,9 +2,9 @@ import GrepvineDistCore
 import GrepvineGossip
 import Testing
 
-@Suite("Partitions")
+@Suite("Network partitions")
 struct PartitionTests {
-    @Test("halves split for a minute are one view within 30 s of healing (S3)", arguments: 0..<24)
+    @Test("halves partitioned for a minute converge within 30 s of healing (S3)", arguments: 0..<24)
     func halves(_ seed: Int) {
         let count = 3 + seed % 8
         let all = Array(0..<count)
@@ -18,16 +18,16 @@ struct PartitionTests {
         network.split(Array(0..<count / 2), Array(count / 2..<count))
         network.run(for: .seconds(60))
         #expect(network.liveness(of: count - 1, at: 0) == .dead)
-        network.forgetEvents()
+        network.clearEvents()
         network.heal()
         #expect(network.run(until: .seconds(30)) { $0.agree(all) } != nil, "seed \(seed)")
-        // Nobody buried a member of its own side because the other side had.
+        // No node declared a member of its own half dead because the other half had done so.
         for index in all {
             #expect((network.events[index] ?? []).allSatisfy { $0.kind != .died })
         }
     }
 
-    @Test("forty nodes heal too")
+    @Test("a partitioned cluster of forty nodes converges within 30 s of healing")
     func manyHalves() {
         let all = Array(0..<40)
         var network = TestNetwork(seed: 77)
@@ -38,8 +38,8 @@ struct PartitionTests {
         #expect(network.run(until: .seconds(30)) { $0.agree(all) } != nil)
     }
 
-    @Test("a kept member that was away for long is found within 30 s; others are forgotten")
-    func longAway() {
+    @Test("after a long outage a pinned member is found within 30 s; others are forgotten")
+    func longOutage() {
         var configuration = GossipConfiguration.lan
         configuration.deadMemberRetention = .seconds(120)
         var network = TestNetwork(seed: 3, configuration: configuration)
@@ -56,7 +56,7 @@ struct PartitionTests {
         #expect(network.run(until: .seconds(31)) { $0.agree([0, 1, 2]) } != nil)
     }
 
-    @Test("an isolated node is dead to the others and rejoins when its link returns")
+    @Test("an isolated node is declared dead and rejoins when its links return")
     func oneIsolated() {
         var network = TestNetwork(seed: 4)
         network.form(5)

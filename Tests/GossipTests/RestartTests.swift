@@ -4,13 +4,14 @@ import Testing
 
 @Suite("Restarts")
 struct RestartTests {
-    @Test("a restart with a higher boot epoch replaces the old life", arguments: [true, false])
+    @Test(
+        "a restart with a higher boot epoch replaces the previous boot", arguments: [true, false])
     func restart(isQuick: Bool) {
         var network = TestNetwork(seed: 1)
         network.form(3)
         network.crash(1)
         if !isQuick { network.run(for: .seconds(30)) }
-        network.forgetEvents()
+        network.clearEvents()
         var metadata = MemberMetadata()
         metadata.respPort = 6380
         network.start(1, seeds: [0], bootEpoch: 2, metadata: metadata)
@@ -23,12 +24,12 @@ struct RestartTests {
         }
         #expect(back != nil)
         for index in [0, 2] {
-            #expect(network.kinds(about: 1, at: index).first == .restarted)
-            #expect(network.kinds(about: 1, at: index).contains(.died) == false)
+            #expect(network.eventKinds(about: 1, at: index).first == .restarted)
+            #expect(network.eventKinds(about: 1, at: index).contains(.died) == false)
         }
     }
 
-    @Test("what an earlier life did not answer is not held against the next one")
+    @Test("a probe that the previous boot missed does not make the restarted node a suspect")
     func probedBefore() {
         var network = TestNetwork(seed: 9)
         network.form(3)
@@ -37,16 +38,16 @@ struct RestartTests {
             network.with(index) { $0.reportUnreachable(TestNetwork.id(1), now: $1, into: &$2) }
         }
         network.run(for: .milliseconds(100))
-        network.forgetEvents()
+        network.clearEvents()
         network.start(1, seeds: [0], bootEpoch: 2)
         network.run(for: .seconds(3))
         for index in [0, 2] {
-            #expect(network.kinds(about: 1, at: index).first == .restarted)
-            #expect(!network.kinds(about: 1, at: index).contains(.suspected))
+            #expect(network.eventKinds(about: 1, at: index).first == .restarted)
+            #expect(!network.eventKinds(about: 1, at: index).contains(.suspected))
         }
     }
 
-    @Test("a dead member that restarts without seeds is found by those who remember it")
+    @Test("a dead member that restarts without seeds is found by peers that remember it")
     func restartWithoutSeeds() {
         var network = TestNetwork(seed: 2)
         network.form(3)
@@ -56,7 +57,7 @@ struct RestartTests {
         #expect(network.run(until: .seconds(32)) { $0.agree([0, 1, 2]) } != nil)
     }
 
-    @Test("a node whose boot epoch is behind what peers remember is told, and recovers")
+    @Test("a node whose boot epoch is lower than its peers remember is notified and recovers")
     func behind() {
         var network = TestNetwork(seed: 3)
         network.form(3)
@@ -65,10 +66,10 @@ struct RestartTests {
         network.run(for: .seconds(5))
         network.crash(1)
         network.start(1, seeds: [0], bootEpoch: 4)
-        let told = network.run(until: .seconds(3)) { network in
+        let notified = network.run(until: .seconds(3)) { network in
             network.effects[1]?.contains(.bootEpochBehind(known: 7)) == true
         }
-        #expect(told != nil)
+        #expect(notified != nil)
         network.with(1) { node, now, _ in node.adopt(bootEpoch: 8, now: now) }
         let back = network.run(until: .seconds(10)) { network in
             network.agree([0, 1, 2])
@@ -78,7 +79,7 @@ struct RestartTests {
     }
 
     @Test(
-        "of two processes under one id the newcomer gives way, and both are told of the other (S1)",
+        "with a duplicate node ID, both processes are notified and the newer yields (S1)",
         arguments: 0..<20)
     func duplicateID(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -86,17 +87,17 @@ struct RestartTests {
         network.run(for: .seconds(15))
         network.start(3, seeds: [[0, 2], [2], [1]][seed % 3], bootEpoch: 2, identity: 1)
         network.run(for: .seconds(8))
-        func refusal(_ index: Int) -> GossipEffect {
+        func rejection(_ index: Int) -> GossipEffect {
             .rejected(.duplicateID(TestNetwork.id(1), address: TestNetwork.address(index)))
         }
-        #expect(network.effects[1]?.contains(refusal(3)) == true)
-        #expect(network.effects[3]?.contains(refusal(1)) == true)
+        #expect(network.effects[1]?.contains(rejection(3)) == true)
+        #expect(network.effects[3]?.contains(rejection(1)) == true)
         #expect(network.effects[3]?.contains(.displaced(by: TestNetwork.address(1))) == true)
         #expect(network.effects[1]?.contains(.displaced(by: TestNetwork.address(3))) == false)
     }
 
     @Test(
-        "a settled node that was replaced while it was cut off gives way, and its successor stays",
+        "a node that was replaced during a network partition yields to its replacement",
         arguments: 0..<20)
     func replacedWhileCutOff(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -113,7 +114,7 @@ struct RestartTests {
     }
 
     @Test(
-        "who has met nobody since its start gives way to the one that has, however long it ran",
+        "a duplicate that never reached a peer yields to one that did, whatever its uptime",
         arguments: 0..<20)
     func lonelyRival(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -128,7 +129,7 @@ struct RestartTests {
         #expect(!network.isDisplaced(1))
     }
 
-    @Test("a node that comes back at another address is taken for itself", arguments: 0..<4)
+    @Test("a node that restarts at another address is not treated as a duplicate", arguments: 0..<4)
     func movedNode(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.form(3)
@@ -144,7 +145,7 @@ struct RestartTests {
     }
 
     @Test(
-        "of two that start at once under one id the earlier start stays, whoever raises its epoch",
+        "of two new nodes with one ID the earlier stays, even if boot epochs are raised",
         arguments: 0..<20)
     func twoNewcomers(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -158,14 +159,16 @@ struct RestartTests {
         #expect(!network.isDisplaced(2))
     }
 
-    @Test("a mass restart leaves no ghosts, whatever is still in flight", arguments: 0..<4)
+    @Test(
+        "after a mass restart no previous boot stays alive, despite delayed datagrams",
+        arguments: 0..<4)
     func massRestart(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.faults = .init(loss: 0.05, duplication: 0.2, delay: 100_000...2_000_000_000)
         for index in 0..<8 { network.start(index, seeds: [0, 1]) }
         network.run(for: .seconds(10))
         for index in 0..<8 { network.crash(index) }
-        // One never comes back; old datagrams about old lives arrive at the new ones.
+        // One node stays down. Delayed datagrams about previous boots reach the restarted nodes.
         for index in 0..<7 { network.start(index, seeds: [0, 1], bootEpoch: 2) }
         network.run(for: .seconds(15))
         network.faults = .init()
@@ -177,16 +180,16 @@ struct RestartTests {
         }
     }
 
-    @Test("what is said of an unknown member is remembered, its ghost refuted (S2)")
+    @Test("an update that an unknown member is dead is stored, and the member refutes it (S2)")
     func unknownDead() {
         var network = TestNetwork(seed: 5)
         network.start(0, seeds: [])
-        let claim = MembershipUpdate(
+        let update = MembershipUpdate(
             id: TestNetwork.id(1), name: "node1", address: TestNetwork.address(1),
             state: MemberState(bootEpoch: 1, incarnation: 100, liveness: .dead))
-        network.tell(0, [claim], from: 9)
+        network.deliverUpdates(0, [update], from: 9)
         #expect(network.liveness(of: 1, at: 0) == .dead)
-        // The member itself is at incarnation 0 of the same life and has never heard of anybody.
+        // The member starts with the same boot epoch at incarnation 0 and knows no peers.
         network.start(1, seeds: [])
         #expect(network.run(until: .seconds(31)) { $0.agree([0, 1]) } != nil)
         #expect(network.nodes[1]?.member(TestNetwork.id(1))?.incarnation == 101)
@@ -194,8 +197,8 @@ struct RestartTests {
 }
 
 extension TestNetwork {
-    /// Lets time pass and does what owners do: they raise boot epochs that are behind, and end when
-    /// another process has their place.
+    /// Advances time and handles effects as a real node does: raises a boot epoch that is behind,
+    /// and stops a node that a duplicate has displaced.
     mutating func runRaisingEpochs(_ indices: [Int], for time: Duration) {
         var seen: [Int: Int] = [:]
         let end = now + time
@@ -219,10 +222,10 @@ extension TestNetwork {
         effects[index]?.contains { if case .displaced = $0 { true } else { false } } == true
     }
 
-    /// Hands claims to a node as if `sender` had gossiped them.
-    mutating func tell(_ index: Int, _ claims: [MembershipUpdate], from sender: Int) {
+    /// Delivers membership updates to a node as if `sender` had gossiped them.
+    mutating func deliverUpdates(_ index: Int, _ updates: [MembershipUpdate], from sender: Int) {
         let bytes = GossipEnvelope(cluster: "test")
-            .wrap(encoded(.gossip, sender: sender, claims: claims))
+            .wrap(encoded(.gossip, sender: sender, updates: updates))
         with(index) { node, now, effects in
             node.receive(bytes, from: Self.address(sender), now: now, into: &effects)
         }

@@ -3,16 +3,16 @@ import Testing
 
 @testable import GrepvineGossip
 
-@Suite("Tables compared by stream")
+@Suite("Member table synchronisation over streams")
 struct StreamTests {
-    @Test("tables that differ become equal by sending what differs, both ways (S5)")
+    @Test("member tables converge by exchanging only their differences (S5)")
     func differences() {
         var network = TestNetwork(seed: 1)
-        let known = (10..<210).map { Self.claim($0, incarnation: 0) }
-        let newer = [Self.claim(10, incarnation: 3), Self.claim(11, incarnation: 2)]
+        let known = (10..<210).map { Self.update($0, incarnation: 0) }
+        let newer = [Self.update(10, incarnation: 3), Self.update(11, incarnation: 2)]
         network.start(0, seeds: [1], remembered: known)
         network.start(
-            1, seeds: [0], remembered: newer + known[2..<199] + [Self.claim(300, incarnation: 0)])
+            1, seeds: [0], remembered: newer + known[2..<199] + [Self.update(300, incarnation: 0)])
         network.connectStreams()
         network.run(for: .milliseconds(100))
         network.with(0) { node, _, effects in
@@ -24,11 +24,11 @@ struct StreamTests {
         #expect(one.member(TestNetwork.id(300)) != nil)
         #expect(one.member(TestNetwork.id(10))?.incarnation == 3)
         #expect(other.member(TestNetwork.id(209)) != nil)
-        // One lacked one and had two older ones; the other lacked one: not two hundred.
+        // The tables differ in four entries, so far fewer than all 200 are sent.
         #expect(one.statistics.syncedUpdates + other.statistics.syncedUpdates <= 24)
     }
 
-    @Test("equal tables answer a comparison with nothing")
+    @Test("a node does not reply to a comparison when the tables are equal")
     func equality() {
         var network = TestNetwork(seed: 2)
         network.form(4)
@@ -41,14 +41,14 @@ struct StreamTests {
         #expect(network.nodes[1]?.statistics.sent.counts[0] == before)
     }
 
-    @Test("a death that a table tells of is a reason to look, not to believe")
-    func hearsay() {
+    @Test("a death learned through table synchronisation is treated as a suspicion")
+    func deathBecomesSuspicion() {
         var network = TestNetwork(seed: 3)
         network.form(3)
         network.connectStreams()
-        var claim = Self.claim(2, incarnation: 0)
-        claim.state.liveness = .dead
-        let bytes = GossipStreamMessage.updates([claim], wanted: []).encoded()
+        var update = Self.update(2, incarnation: 0)
+        update.state.liveness = .dead
+        let bytes = GossipStreamMessage.updates([update], wanted: []).encoded()
         network.with(0) { node, now, effects in
             #expect(
                 node.receive(
@@ -58,8 +58,8 @@ struct StreamTests {
         #expect(network.run(until: .seconds(10)) { $0.agree([0, 1, 2]) } != nil)
     }
 
-    @Test("a stream that comes up to a dead member makes it be asked at once (S3)")
-    func linkHastens() {
+    @Test("a new stream to a dead member triggers an immediate contact attempt (S3)")
+    func reconnectContactsDeadMember() {
         var network = TestNetwork(seed: 4)
         network.form(3)
         network.split([2], [0, 1])
@@ -74,7 +74,7 @@ struct StreamTests {
         #expect(network.run(until: .seconds(4)) { $0.agree([0, 1, 2]) } != nil)
     }
 
-    static func claim(_ index: Int, incarnation: UInt64) -> MembershipUpdate {
+    static func update(_ index: Int, incarnation: UInt64) -> MembershipUpdate {
         MembershipUpdate(
             id: TestNetwork.id(index), name: "node\(index)", address: TestNetwork.address(index),
             state: MemberState(bootEpoch: 1, incarnation: incarnation, liveness: .alive),

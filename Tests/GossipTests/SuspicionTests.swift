@@ -3,9 +3,9 @@ import Testing
 
 @testable import GrepvineGossip
 
-@Suite("Suspicion and pace")
+@Suite("Suspicion timeouts, dissemination and backoff")
 struct SuspicionTests {
-    @Test("confirmations bring the timeout from the longest to the shortest, logarithmically")
+    @Test("confirmations reduce the timeout logarithmically from the maximum to the minimum")
     func formula() {
         func seconds(_ confirmations: Int, _ wanted: Int) -> Double {
             let timeout = Suspicion.timeout(
@@ -25,40 +25,42 @@ struct SuspicionTests {
     }
 
     @Test(
-        "the shortest suspicion is four intervals times the decimal logarithm of the members",
+        "the minimum suspicion timeout is 4·max(1, log10(n)) probe intervals",
         arguments: [(1, 4000), (3, 4000), (10, 4000), (100, 8000), (1000, 12000), (50, 6796)])
-    func shortest(members: Int, milliseconds: Int64) {
-        let shortest = GossipConfiguration.lan.minSuspicionTimeout(members: members)
-        #expect(abs(shortest.wholeMilliseconds - milliseconds) <= 1)
+    func minSuspicionTimeout(members: Int, milliseconds: Int64) {
+        let timeout = GossipConfiguration.lan.minSuspicionTimeout(members: members)
+        #expect(abs(timeout.wholeMilliseconds - milliseconds) <= 1)
     }
 
-    @Test("nobody waits for confirmations that nobody is left to give", arguments: [2, 3, 5, 30])
-    func noWitnesses(members: Int) {
+    @Test(
+        "the minimum timeout applies when no other live member can confirm",
+        arguments: [2, 3, 5, 30])
+    func noConfirmers(members: Int) {
         let suspicion = Suspicion(
             start: .start, accusers: [NodeID(high: 0, low: 1)], members: members,
             configuration: .lan)
-        let shortest = GossipConfiguration.lan.minSuspicionTimeout(members: members)
-        #expect(suspicion.deadline(otherAliveCount: 0) == .start + shortest)
+        let minTimeout = GossipConfiguration.lan.minSuspicionTimeout(members: members)
+        #expect(suspicion.deadline(otherAliveCount: 0) == .start + minTimeout)
         if members > 2 {
-            #expect(suspicion.deadline(otherAliveCount: members - 2) == .start + shortest * 6)
+            #expect(suspicion.deadline(otherAliveCount: members - 2) == .start + minTimeout * 6)
         }
     }
 
-    @Test("when all that are left accuse, half the time is enough; a repeated accuser is no proof")
+    @Test("unanimous suspicion halves the minimum timeout; a repeated accuser counts once")
     func unanimity() {
         var suspicion = Suspicion(
             start: .start, accusers: [NodeID(high: 0, low: 1)], members: 3, configuration: .lan)
-        let isRepeatNews = suspicion.confirm(by: NodeID(high: 0, low: 1))
-        #expect(!isRepeatNews)
+        let isRepeatCounted = suspicion.confirm(by: NodeID(high: 0, low: 1))
+        #expect(!isRepeatCounted)
         #expect(suspicion.deadline(otherAliveCount: 1) == .start + .seconds(24))
-        let isNews = suspicion.confirm(by: NodeID(high: 0, low: 2))
-        #expect(isNews)
+        let isCounted = suspicion.confirm(by: NodeID(high: 0, low: 2))
+        #expect(isCounted)
         #expect(suspicion.deadline(otherAliveCount: 1) == .start + .seconds(2))
         #expect(suspicion.deadline(otherAliveCount: 2) == .start + .seconds(4))
     }
 
     @Test(
-        "one piece of news is sent 4·ceil(log10(n + 1)) times",
+        "a membership update is sent 4·ceil(log10(n + 1)) times",
         arguments: [(1, 4), (9, 4), (10, 8), (99, 8), (100, 12), (999, 12), (1000, 16)])
     func transmissions(members: Int, count: Int) {
         #expect(GossipConfiguration.lan.retransmitLimit(members: members) == count)
@@ -91,7 +93,7 @@ struct SuspicionTests {
         #expect(queue.isEmpty)
     }
 
-    @Test("of an origin's broadcasts of one kind only a newer one is admitted after another")
+    @Test("a broadcast is admitted only if it is the newest of its origin and kind")
     func window() {
         var window = BroadcastDeduplicator()
         let other = BroadcastKind(rawValue: 2)!
@@ -107,7 +109,7 @@ struct SuspicionTests {
         #expect(admit(2, 1) && !admit(1, 201) && !admit(2, 1))
     }
 
-    @Test("the newest broadcast of a member and kind replaces the one that waits")
+    @Test("a new broadcast replaces the queued one of the same origin and kind")
     func broadcastsReplace() {
         var queue = BroadcastQueue()
         func add(_ low: UInt64, _ kind: BroadcastKind, _ sequence: UInt64) {
@@ -130,12 +132,12 @@ struct SuspicionTests {
         #expect(queue.count == BroadcastQueue.capacity && queue.dropped > 0)
     }
 
-    @Test("back-off doubles up to its bound, shortened by at most a quarter")
+    @Test("backoff doubles up to its limit, and jitter shortens it by at most a quarter")
     func backoff() {
-        var dice = SeededGenerator(seed: 1)
+        var generator = SeededGenerator(seed: 1)
         var backoff = Backoff(first: .start, delay: .seconds(1))
         for expected in [1, 2, 4, 8, 16, 30, 30, 30] {
-            backoff.advance(from: .start, upTo: .seconds(30), &dice)
+            backoff.advance(from: .start, upTo: .seconds(30), &generator)
             let pause = backoff.next - .start
             #expect(pause <= .seconds(expected) && pause >= .seconds(expected) * 3 / 4)
         }

@@ -1,13 +1,15 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Many members, one thread, one seed: virtual time and a network that loses, delays, repeats and
-/// reorders. Deterministic, so that a failing seed can be replayed.
+/// A single-threaded simulation of gossip members, with virtual time and a network that drops,
+/// delays, duplicates and reorders datagrams. Runs are deterministic, so a failing seed can be
+/// replayed.
 struct TestNetwork {
     struct Faults {
         var loss = 0.0
         var duplication = 0.0
-        /// Every copy of a datagram takes its own time in this range, so they overtake each other.
+        /// The range of delays in nanoseconds. Each copy of a datagram draws its own, which causes
+        /// reordering.
         var delay: ClosedRange<Int64> = 100_000...1_000_000
     }
 
@@ -33,23 +35,24 @@ struct TestNetwork {
     private(set) var events: [Int: [MemberEvent]] = [:]
     private(set) var effects: [Int: [GossipEffect]] = [:]
     private(set) var sent = 0
-    /// Whether nodes hold streams to one another, which no datagram fault touches.
+    /// Whether the nodes have stream connections to each other. Datagram faults do not affect
+    /// streams.
     var hasStreams = false
-    /// What names stand for.
+    /// Simulated DNS: maps a host name to node indexes.
     var names: [String: [Int]] = [:]
-    /// Every delivery and every change, folded: equal only if all of them were equal.
+    /// A running hash of all deliveries and membership events, used to compare two runs.
     private(set) var trace: UInt64 = 0
     private var paused: Set<Int> = []
     private var backlog: [Int: [Delivery]] = [:]
-    /// Copies of every running node's next wake.
+    /// The cached next wake-up time of each running node.
     private var wakes: [Int: Instant] = [:]
     private var queue: [Delivery] = []
     private var order = 0
-    private var dice: SeededGenerator
+    private var generator: SeededGenerator
     let configuration: GossipConfiguration
 
     init(seed: UInt64, configuration: GossipConfiguration = .lan) {
-        dice = SeededGenerator(seed: seed)
+        generator = SeededGenerator(seed: seed)
         self.configuration = configuration
     }
 
@@ -73,39 +76,39 @@ extension TestNetwork {
             name: "node\(index)", address: Self.address(index), cluster: cluster,
             metadata: metadata, configuration: configuration,
             seeds: seeds.map(Self.address) + names.keys.sorted().map { Address(host: $0, port: 1) },
-            seed: dice.next())
+            seed: generator.next())
         node.restoreMembers(remembered, now: now)
         nodes[index] = node
         backlog[index] = nil
         with(index) { $0.start(now: $1, into: &$2) }
     }
 
-    /// Starts `count` nodes at the same moment, each with the first `seeds` as its seeds, and
-    /// gives them time to find one another.
+    /// Starts `count` nodes at once, with the first `seeds` nodes as seeds, and runs until they
+    /// converge or `time` elapses.
     mutating func form(_ count: Int, seeds: Int = 1, within time: Duration = .seconds(10)) {
         for index in 0..<count { start(index, seeds: Array(0..<min(seeds, count))) }
         _ = run(until: time) { $0.agree(Array(0..<count)) }
     }
 
     mutating func with(
-        _ index: Int, _ act: (inout Membership, Instant, inout [GossipEffect]) -> Void
+        _ index: Int, _ body: (inout Membership, Instant, inout [GossipEffect]) -> Void
     ) {
         guard var node = nodes.removeValue(forKey: index) else { return }
         var produced: [GossipEffect] = []
-        act(&node, now, &produced)
+        body(&node, now, &produced)
         nodes[index] = node
         if !paused.contains(index) { wakes[index] = node.nextWake }
-        for effect in produced { carry(effect, of: index) }
+        for effect in produced { perform(effect, of: index) }
     }
 
-    /// kill -9.
+    /// Stops a node abruptly, like `kill -9`.
     mutating func crash(_ index: Int) {
         nodes[index] = nil
         wakes[index] = nil
         paused.remove(index)
     }
 
-    /// The process stands still; its socket buffers what comes.
+    /// Pauses a node. Incoming datagrams are buffered until it resumes.
     mutating func pause(_ index: Int) {
         paused.insert(index)
         wakes[index] = nil
@@ -128,7 +131,7 @@ extension TestNetwork {
 
     mutating func heal() { blocked = [] }
 
-    /// Everybody holds a stream to everybody.
+    /// Opens a stream between every pair of nodes.
     mutating func connectStreams() {
         hasStreams = true
         for index in nodes.keys.sorted() {
@@ -141,7 +144,7 @@ extension TestNetwork {
         }
     }
 
-    private mutating func carryStream(_ bytes: [UInt8], to peer: NodeID, from index: Int) {
+    private mutating func deliverStream(_ bytes: [UInt8], to peer: NodeID, from index: Int) {
         guard hasStreams, let target = nodes.keys.first(where: { Self.id($0) == peer }),
             !paused.contains(target)
         else { return }
@@ -152,9 +155,9 @@ extension TestNetwork {
         }
     }
 
-    private mutating func carry(_ effect: GossipEffect, of index: Int) {
+    private mutating func perform(_ effect: GossipEffect, of index: Int) {
         if case .stream(let bytes, let peer) = effect {
-            return carryStream(bytes, to: peer, from: index)
+            return deliverStream(bytes, to: peer, from: index)
         }
         if case .resolve(let name) = effect {
             let found = (names[name.host] ?? []).map(Self.address)
@@ -164,16 +167,16 @@ extension TestNetwork {
             effects[index, default: []].append(effect)
             if case .changed(let event) = effect {
                 events[index, default: []].append(event)
-                fold(UInt64(index), event.member.id.low, event.member.incarnation)
+                addToTrace(UInt64(index), event.member.id.low, event.member.incarnation)
             }
             return
         }
         sent += 1
         let target = Int(address.port) - 7000
-        let copies = Double.random(in: 0..<1, using: &dice) < faults.duplication ? 2 : 1
+        let copies = Double.random(in: 0..<1, using: &generator) < faults.duplication ? 2 : 1
         for _ in 0..<copies {
-            let delay = Int64.random(in: faults.delay, using: &dice)
-            guard Double.random(in: 0..<1, using: &dice) >= faults.loss else { continue }
+            let delay = Int64.random(in: faults.delay, using: &generator)
+            guard Double.random(in: 0..<1, using: &generator) >= faults.loss else { continue }
             order += 1
             push(
                 Delivery(
@@ -182,13 +185,13 @@ extension TestNetwork {
         }
     }
 
-    private mutating func fold(_ words: UInt64...) {
+    private mutating func addToTrace(_ words: UInt64...) {
         for word in words { trace = (trace ^ word) &* 0x100_0000_01b3 &+ UInt64(order) }
     }
 }
 
 extension TestNetwork {
-    /// Whether all of these nodes believe exactly that all of these, and nobody else, are alive.
+    /// Returns whether each of the given nodes sees exactly the given nodes as alive.
     func agree(_ indexes: [Int]) -> Bool {
         let expected = indexes.map(Self.id).sorted()
         return indexes.allSatisfy { index in
@@ -201,18 +204,18 @@ extension TestNetwork {
         nodes[index]?.member(Self.id(subject))?.liveness
     }
 
-    func kinds(about subject: Int, at index: Int) -> [MemberEvent.Kind] {
+    func eventKinds(about subject: Int, at index: Int) -> [MemberEvent.Kind] {
         (events[index] ?? []).filter { $0.member.id == Self.id(subject) }.map(\.kind)
     }
 
-    mutating func forgetEvents() {
+    mutating func clearEvents() {
         events = [:]
         effects = [:]
     }
 
     mutating func run(for time: Duration) { _ = run(until: time) { _ in false } }
 
-    /// Runs until the condition holds, at most for so long; how long it took, nil if it never did.
+    /// Runs until `isDone` holds and returns the elapsed time, or nil if `limit` elapses first.
     mutating func run(until limit: Duration, _ isDone: (TestNetwork) -> Bool) -> Duration? {
         let start = now
         let end = now + limit
@@ -255,13 +258,13 @@ extension TestNetwork {
             backlog[target, default: []].append(delivery)
             return
         }
-        fold(UInt64(source), UInt64(target), UInt64(delivery.bytes.count))
+        addToTrace(UInt64(source), UInt64(target), UInt64(delivery.bytes.count))
         with(target) { node, now, effects in
             node.receive(delivery.bytes, from: Self.address(source), now: now, into: &effects)
         }
     }
 
-    // A binary heap by (time, order).
+    // `queue` is a binary min-heap ordered by (time, order).
 
     private mutating func push(_ delivery: Delivery) {
         queue.append(delivery)

@@ -6,16 +6,16 @@ import GrepvineTransport
 @testable import GrepvineFrontends
 @testable import GrepvineScan
 
-/// One node without a world: time moves by hand, and what it wants lies in `node.effects`.
+/// A node without I/O. The test advances time and reads the node's output from `node.effects`.
 final class TestNode {
-    let commandLog = CommandStats()
+    let commandStats = CommandStats()
     var node: Node
     private(set) var now: EventTime
-    /// Those that the node has begun, and how many it has cancelled.
+    /// The searches that the node has started; `cancelledSearches` counts those it cancelled.
     private var searches = SearchScheduler()
     private(set) var cancelledSearches = 0
 
-    /// When tests begin: well behind 0, so that times before it exist, too.
+    /// The wall time at which tests start, far enough from the epoch that earlier times exist.
     static let start = WallTime(milliseconds: 1_767_323_045_000)
 
     init(
@@ -32,13 +32,13 @@ final class TestNode {
             state: PersistentState(id: id, bootEpoch: 7), seed: 42, now: now)
     }
 
-    /// Has a part of the node do something with its context, and the others what follows from it.
+    /// Runs `body` on the node, then dispatches the resulting events to its components.
     func change<Result>(_ body: (inout Node) -> Result) -> Result {
         defer { node.dispatchEvents() }
         return body(&node)
     }
 
-    /// Lets time pass, and wakes the node whenever it wants to be woken on the way.
+    /// Advances time, waking the node at each of its deadlines.
     func advance(_ time: Duration) {
         let end = now.instant + time
         while node.nextWake < end {
@@ -54,15 +54,16 @@ final class TestNode {
         node.handle(.wake, at: now)
     }
 
-    // `#expect` wants to copy what it looks at, and a node cannot be copied.
+    // These accessors exist because `#expect` copies its operands and `Node` is noncopyable.
     var topology: Topology? { node.topology }
-    var unreadiness: String? { node.notReadyReason }
+    var notReadyReason: String? { node.notReadyReason }
     var metrics: NodeMetrics { node.metrics }
     var members: [MemberStatus] { node.members() }
     var effects: [Effect] { node.effects }
     var hasOpenGreps: Bool { !node.greps.streams.isEmpty || !node.greps.localSearches.isEmpty }
 
-    /// What the search thread does with an effect, at once; false for effects of other kinds.
+    /// Executes a search effect synchronously in place of the search thread. Returns false for
+    /// other effects.
     func search(_ effect: Effect) -> Bool {
         switch effect {
         case .search(let task): searches.submit(task, now: now.instant)
@@ -82,7 +83,7 @@ final class TestNode {
         return true
     }
 
-    /// A frame from some other node.
+    /// Delivers a frame from an unknown peer and discards the resulting effects.
     func receive(kind: UInt8, _ body: [UInt8]) {
         let header = FrameHeader(kind: kind, requestID: 3)
         body.withUnsafeBytes {
@@ -91,7 +92,7 @@ final class TestNode {
         node.effects = []
     }
 
-    /// Another member tells it the time.
+    /// Records a peer's clock reading, so that the node knows the cluster time.
     func learnTime() {
         node.context.time.recordReading(
             ClusterTime.ClockReading(wall: now.wall, clusterTime: now.wall),
@@ -99,12 +100,12 @@ final class TestNode {
             sentAt: now.instant, at: now.instant)
     }
 
-    /// The wall clock is set, as an operator may do.
+    /// Steps the wall clock without changing the monotonic clock.
     func setWall(_ time: WallTime) { now = EventTime(instant: now.instant, wall: time) }
 }
 
 /// A Redis client's connection to a test node.
-final class TestFace {
+final class TestRedisClient {
     let test: TestNode
     let session: RedisConnection
     private var input = IOBuffer()
@@ -114,16 +115,16 @@ final class TestFace {
         self.test = test
         session = RedisConnection(
             id: id, address: "test", limits: test.node.configuration.limits,
-            commandStats: test.commandLog, now: test.now)
+            commandStats: test.commandStats, now: test.now)
     }
 
-    /// Hands bytes over, and gives back what is answered at once.
+    /// Sends bytes and returns the output that is available immediately.
     func send(_ bytes: some Collection<UInt8>) -> String {
         input.append(Array(bytes))
         return proceed()
     }
 
-    /// Looks at the input again, as after answers have left.
+    /// Resumes processing buffered input and returns the new output.
     func proceed() -> String {
         session.receive(&input, node: &test.node, output: &output)
         deliver()
@@ -132,7 +133,7 @@ final class TestFace {
         return text
     }
 
-    /// What MONITOR would show, to whomever, of what is done meanwhile.
+    /// The MONITOR lines collected for any monitoring client.
     private var lines: [String] = []
 
     func lines(_ body: () -> Void) -> [String] {
@@ -143,9 +144,9 @@ final class TestFace {
 
     var unread: Int { input.count }
 
-    /// One command, which may take more than one look, and its reply.
-    func complete(_ words: [String]) -> String {
-        var reply = send(Self.command(words))
+    /// Sends a command, polls until it completes and returns its reply.
+    func complete(_ arguments: [String]) -> String {
+        var reply = send(Self.command(arguments))
         while unread > 0 || !session.isIdle { reply += proceed() }
         return reply
     }
@@ -154,7 +155,7 @@ final class TestFace {
         while !test.node.context.isDrained {
             let effects = test.node.effects
             test.node.effects = []
-            for effect in effects { carryOut(effect) }
+            for effect in effects { perform(effect) }
             var replies = FastPathReplies()
             swap(&replies, &test.node.context.replies.fastPath)
             for reply in replies.replies {
@@ -163,7 +164,7 @@ final class TestFace {
         }
     }
 
-    private func carryOut(_ effect: Effect) {
+    private func perform(_ effect: Effect) {
         switch effect {
         case .reply(let response, let id):
             session.deliver(response, id.number, node: &test.node, output: &output)
@@ -183,29 +184,29 @@ final class TestFace {
         }
     }
 
-    /// One command as clients send it, and its reply.
-    func call(_ words: String...) -> String { send(Self.command(words)) }
+    /// Sends a command as a RESP array and returns the immediate output.
+    func call(_ arguments: String...) -> String { send(Self.command(arguments)) }
 
-    static func command(_ words: [String]) -> [UInt8] {
-        var bytes = Array("*\(words.count)\r\n".utf8)
-        for word in words { bytes += Array("$\(word.utf8.count)\r\n\(word)\r\n".utf8) }
+    static func command(_ arguments: [String]) -> [UInt8] {
+        var bytes = Array("*\(arguments.count)\r\n".utf8)
+        for word in arguments { bytes += Array("$\(word.utf8.count)\r\n\(word)\r\n".utf8) }
         return bytes
     }
 
-    /// One line of words without quotes, and its reply decoded.
+    /// Sends a space-separated command line (no quoting) and returns its decoded reply.
     func value(_ line: String) throws -> RESPValue {
-        let words = line.split(separator: " ").map(String.init)
-        let text = send(Self.command(words))
+        let arguments = line.split(separator: " ").map(String.init)
+        let text = send(Self.command(arguments))
         var decoder = RESPReplyDecoder()
         let outcome = Array(text.utf8).withUnsafeBytes { decoder.next($0) }
         guard case .reply(let value, let length) = outcome, length == text.utf8.count else {
-            throw NotOneReply(command: line, text: text)
+            throw ExpectedSingleReply(command: line, text: text)
         }
         return value
     }
 }
 
-struct NotOneReply: Error {
+struct ExpectedSingleReply: Error {
     let command: String
     let text: String
 }

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@Suite("Documents tell the truth")
+@Suite("Documentation consistency")
 struct DocumentTests {
     private static let pages = Repository.files.filter { $0.fileExtension == "md" }
         .map(MarkdownPage.init)
@@ -36,14 +36,14 @@ struct DocumentTests {
     @Test("every path that a document names exists")
     func pathsExist() {
         let roots = ["Sources/", "Tests/", "Scripts/", "Snippets/", "bench/", "docs/", ".ci/"]
-        let gone = Self.pages.flatMap { page in
+        let missing = Self.pages.flatMap { page in
             page.codeSpans.filter { span in
                 roots.contains(where: span.text.hasPrefix)
                     && span.text.allSatisfy { $0.isLetter || $0.isNumber || "/.+-_".contains($0) }
                     && !Repository.exists(span.text)
             }.map { Violation(path: page.file.path, line: $0.number, reason: "no \($0.text)") }
         }
-        #expect(gone == [])
+        #expect(missing == [])
     }
 
     @Test("every make target that a document names is in the Makefile")
@@ -72,7 +72,7 @@ struct DocumentTests {
         return zip(words, words.dropFirst()).filter { $0.0 == "make" }.map { String($0.1) }
     }
 
-    @Test("Swift code in a document stands in a snippet that the build compiles")
+    @Test("every Swift code block in a document appears in a compiled snippet")
     func codeCompiles() {
         let snippets = Repository.files.filter { $0.path.hasPrefix("Snippets/") }
             .map { $0.lines.map(\.trimmed).joined(separator: "\n") }
@@ -83,15 +83,15 @@ struct DocumentTests {
         #expect(unknown == [])
     }
 
-    @Test("every flag that a document gives to grepvine is declared in its settings")
+    @Test("every grepvine flag in a document is a declared setting")
     func flagsExist() {
         let declared = Set(
             Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/grepvine/") }
                 .flatMap(\.tokens).filter { $0.kind == .string }
-                .map { Self.folded($0.text) })
+                .map { Self.normalised($0.text) })
         let unknown = Self.pages.flatMap { page in
             page.code.flatMap { number, text in
-                Self.flags(in: text).filter { !declared.contains(Self.folded($0)) }.map {
+                Self.flags(in: text).filter { !declared.contains(Self.normalised($0)) }.map {
                     Violation(path: page.file.path, line: number, reason: "no flag \($0)")
                 }
             }
@@ -99,10 +99,10 @@ struct DocumentTests {
         #expect(unknown == [])
     }
 
-    @Test("every setting that a file can hold is explained on the page about operating")
+    @Test("every config file setting is documented in docs/operating.md")
     func settingsAreExplained() throws {
         let rows = try Self.page("docs/operating.md").rows.map(\.cells)
-        let explained = Set(rows.compactMap(\.first).map(Self.folded))
+        let explained = Set(rows.compactMap(\.first).map(Self.normalised))
         let tables = Repository.swiftFiles.filter {
             $0.path.hasPrefix("Sources/grepvine/Settings/SettingTable")
         }
@@ -113,10 +113,10 @@ struct DocumentTests {
             }.map { file.tokens[$0 + 2].text }
         }
         #expect(keys.count > 15)
-        #expect(keys.filter { !explained.contains(Self.folded($0)) } == [])
+        #expect(keys.filter { !explained.contains(Self.normalised($0)) } == [])
     }
 
-    /// Flags of commands that begin with `grepvine`, and flags that stand alone.
+    /// Returns the flags in `code` if it is a `grepvine` command line or begins with a flag.
     private static func flags(in code: String) -> [String] {
         let text = code.trimmed
         guard text.hasPrefix("grepvine ") || text.hasPrefix("--") else { return [] }
@@ -124,13 +124,13 @@ struct DocumentTests {
             .map(String.init)
     }
 
-    /// `--max-value-size` and its key `max.valueSize` are the same.
-    private static func folded(_ name: String) -> String {
+    /// Normalises a name so that the flag `--max-value-size` equals its key `max.valueSize`.
+    private static func normalised(_ name: String) -> String {
         name.filter(\.isLetter).lowercased()
     }
 
-    @Test("each decision has its date, question, options, choice, and what would change it")
-    func decisionsAreWhole() throws {
+    @Test("each decision page has a date, the standard headings and an index entry")
+    func decisionsAreComplete() throws {
         let decisions = Self.pages.filter {
             $0.folder == "docs/decisions/" && !$0.file.path.hasSuffix("README.md")
         }
@@ -152,8 +152,8 @@ struct DocumentTests {
         }
     }
 
-    @Test("each row of the roadmap has a status of the legend, an acceptance and a reason")
-    func roadmapIsWhole() throws {
+    @Test("each roadmap row has a valid status, an acceptance criterion and a reason")
+    func roadmapIsComplete() throws {
         let rows = try Self.page("ROADMAP.md").rows
         let legend = ["works", "in progress", "planned", "not planned"]
         let listed = rows.filter { $0.cells.count == 2 && legend.contains($0.cells[0]) }
@@ -167,6 +167,6 @@ struct DocumentTests {
         }
         #expect(wrong.map(\.cells) == [])
         let names = capabilities.map { $0.cells[0] }
-        #expect(Set(names).count == names.count, "no capability stands twice")
+        #expect(Set(names).count == names.count, "capabilities are unique")
     }
 }

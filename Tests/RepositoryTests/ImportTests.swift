@@ -1,13 +1,14 @@
 import Testing
 
-/// Which modules the sources of each folder may import: mains → whole → edges → pure → DistCore.
+/// The modules that each source folder may import. The layers, from the top, are executables, node
+/// modules, I/O modules, pure modules and DistCore.
 enum ImportGraph {
     private static let pure: Set = ["GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch"]
-    private static let edges: Set = ["GrepvineStorage", "GrepvineTransport"]
+    private static let ioModules: Set = ["GrepvineStorage", "GrepvineTransport"]
     private static let system: Set = ["Glibc", "Darwin", "Synchronization", "CLinux"]
     private static let core: Set = ["GrepvineDistCore"]
-    private static let below = core.union(pure).union(edges)
-    /// What `Node` runs: in this order they know one another.
+    private static let lowerLayers = core.union(pure).union(ioModules)
+    /// The modules that make up `Node`. Each may import those listed before it.
     private static let nodeModules: Set = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
 
     static let allowed: [String: Set<String>] = [
@@ -17,19 +18,19 @@ enum ImportGraph {
         "Search": core,
         "Storage": core.union(system),
         "Transport": core.union(system).union(["CMsgpack", "CZlib", "COpenSSL"]),
-        // Foundation for JSON and nothing else.
+        // Foundation is used only for JSON.
         "Client": core.union([
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
         ]),
         "Scan": core.union(["GrepvineSearch", "GrepvineStorage"]),
-        "Engine": below.union(["GrepvineScan"]),
-        "Frontends": below.union(["GrepvineScan", "GrepvineEngine"]),
+        "Engine": lowerLayers.union(["GrepvineScan"]),
+        "Frontends": lowerLayers.union(["GrepvineScan", "GrepvineEngine"]),
         "Scripting": core.union([
             "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine", "CLua",
         ]),
-        "Server": below.union(system).union(nodeModules).union(["COpenSSL", "Dispatch"]),
-        "Simulation": below.union(nodeModules),
-        "grepvine": below.union(system).union(nodeModules)
+        "Server": lowerLayers.union(system).union(nodeModules).union(["COpenSSL", "Dispatch"]),
+        "Simulation": lowerLayers.union(nodeModules),
+        "grepvine": lowerLayers.union(system).union(nodeModules)
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer"])
             .union(["Foundation", "FoundationEssentials"]),
         "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineEngine", "Glibc", "Darwin"]),
@@ -39,7 +40,9 @@ enum ImportGraph {
         let parts = file.path.split(separator: "/")
         guard parts.count > 2, parts[0] == "Sources" else { return [] }
         guard let modules = allowed[String(parts[1])] else {
-            return [Violation(path: file.path, line: 1, reason: "a folder that the graph lacks")]
+            return [
+                Violation(path: file.path, line: 1, reason: "the folder is not in the import graph")
+            ]
         }
         return file.imports.filter { !modules.contains($0.text) }.map {
             Violation(path: file.path, line: $0.line, reason: "must not import \($0.text)")
@@ -47,9 +50,9 @@ enum ImportGraph {
     }
 }
 
-@Suite("Imports point down")
+@Suite("Module layering")
 struct ImportTests {
-    @Test("every source imports only what lies below it")
+    @Test("every source file imports only modules from lower layers")
     func importsPointDown() {
         #expect(Repository.swiftFiles.flatMap(ImportGraph.violations) == [])
     }
@@ -60,7 +63,7 @@ struct ImportTests {
         #expect(manifest.tokens.contains { $0.isWord("treatAllWarnings") })
     }
 
-    @Test("the tools version lets others depend on a release although targets have unsafe flags")
+    @Test("the tools version allows depending on a release whose targets have unsafe flags")
     func manifestAllowsFlags() throws {
         let manifest = try #require(Repository.file("Package.swift"))
         let version = try #require(manifest.text.firstMatch(of: /tools-version: (\d+)\.(\d+)/))

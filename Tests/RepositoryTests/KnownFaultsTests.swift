@@ -6,7 +6,8 @@ struct KnownFaultsTests {
         let number: String
         let tests: [(path: String, titles: [String])]
 
-        /// The last cell names files as code, each followed by titles in quotes.
+        /// Parses a table row. The last cell lists file paths in backticks, each followed by quoted
+        /// test titles.
         init(cells: [String]) {
             number = cells[0]
             let parts = Self.split(cells[cells.count - 1], at: "`")
@@ -27,18 +28,18 @@ struct KnownFaultsTests {
             .map(Fault.init)
     }
 
-    /// The names that tests of a file are shown with.
+    /// Returns the `@Test` titles in the file at `path`.
     private static func titles(in path: String) -> Set<String> {
         let tokens = Repository.swiftFiles.first { $0.path == path }?.tokens ?? []
-        let places = tokens.indices.dropLast(3).filter {
+        let positions = tokens.indices.dropLast(3).filter {
             tokens[$0].isMark("@") && tokens[$0 + 1].isWord("Test") && tokens[$0 + 2].isMark("(")
                 && tokens[$0 + 3].kind == .string
         }
-        return Set(places.map { tokens[$0 + 3].text })
+        return Set(positions.map { tokens[$0 + 3].text })
     }
 
     @Test("each fault names a test")
-    func isWhole() throws {
+    func everyFaultHasTest() throws {
         let faults = try Self.faults()
         #expect(faults.map(\.number) == (1...82).map { "\($0)" })
         for fault in faults {
@@ -47,7 +48,7 @@ struct KnownFaultsTests {
         }
     }
 
-    @Test("every test that a fault names stands in its file under that title")
+    @Test("every test that a fault cites exists in that file with that title")
     func testsExist() throws {
         for fault in try Self.faults() {
             for (path, titles) in fault.tests {

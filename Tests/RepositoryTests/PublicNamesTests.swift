@@ -1,10 +1,10 @@
 import Testing
 
-@Suite("What programs see")
+@Suite("Public names")
 struct PublicNamesTests {
     private static let kinds = ["struct", "enum", "class", "protocol", "typealias", "func", "let"]
 
-    /// The name that a line declares for everybody, outside of any type.
+    /// Returns the name that `line` declares if it is a public top-level declaration.
     private static func name(declaredBy line: String) -> String? {
         guard line.hasPrefix("public ") else { return nil }
         let words = line.split { !$0.isLetter && !$0.isNumber && $0 != "_" }.map(String.init)
@@ -14,7 +14,7 @@ struct PublicNamesTests {
         return words[kind + 1]
     }
 
-    @Test("each name begins with what it is about, because frameworks have a Client, too")
+    @Test("public top-level names begin with Grep or Node, except withClient and withServer")
     func names() {
         let names = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/") }.flatMap {
             $0.file.lines.compactMap { Self.name(declaredBy: String($0)) }

@@ -2,11 +2,11 @@ import Testing
 
 @Suite("Pure code stays pure")
 struct PurityTests {
-    @Test("no pure source touches modules of the world, concurrency, clocks or dice")
+    @Test("pure modules use no system imports, concurrency, clocks or unseeded randomness")
     func sourcesArePure() {
-        let pure = Repository.swiftFiles.filter { Purity.covers($0.path) }
+        let pure = Repository.swiftFiles.filter { PurityCheck.covers($0.path) }
         #expect(pure.count > 10, "the walk found the sources")
-        #expect(pure.flatMap(Purity.violations) == [])
+        #expect(pure.flatMap(PurityCheck.violations) == [])
     }
 
     static let planted = [
@@ -25,10 +25,10 @@ struct PurityTests {
     @Test("the check finds every planted violation", arguments: planted)
     func findsPlanted(_ source: String) {
         let file = SwiftFile(TextFile(path: "Sources/DistCore/Planted.swift", text: source))
-        #expect(Purity.violations(in: file).count == 1, "\(Purity.violations(in: file))")
+        #expect(PurityCheck.violations(in: file).count == 1, "\(PurityCheck.violations(in: file))")
     }
 
-    static let innocent = [
+    static let allowed = [
         "// import Foundation and await", "/* Task { /* Date() */ } async */",
         "let s = \"await Task Date()\"", "let s = #\"a \" await \"#",
         "let s = \"\"\"\n  await \" Date()\n  \"\"\"", "let n = Int.random(in: 0..<3, using: &g)",
@@ -37,17 +37,17 @@ struct PurityTests {
         "import GrepvineDistCore", "f(Task: 1)", "import func Glibc.sin",
     ]
 
-    @Test("the check leaves comments, strings and seeded dice alone", arguments: innocent)
-    func sparesInnocent(_ source: String) {
+    @Test("the check ignores comments, strings and seeded randomness", arguments: allowed)
+    func acceptsAllowed(_ source: String) {
         let file = SwiftFile(TextFile(path: "Sources/DistCore/Innocent.swift", text: source))
-        #expect(Purity.violations(in: file) == [])
+        #expect(PurityCheck.violations(in: file) == [])
     }
 
-    @Test("the check covers what a node decides but not what runs it")
+    @Test("the check covers the node's logic but not its I/O layer")
     func coversTheNode() {
-        #expect(Purity.covers("Sources/Engine/Node.swift"))
-        #expect(Purity.covers("Sources/Frontends/RPC/RPCSession.swift"))
-        #expect(!Purity.covers("Sources/Server/GrepvineServer.swift"))
-        #expect(!Purity.covers("Sources/Transport/Frame.swift"))
+        #expect(PurityCheck.covers("Sources/Engine/Node.swift"))
+        #expect(PurityCheck.covers("Sources/Frontends/RPC/RPCSession.swift"))
+        #expect(!PurityCheck.covers("Sources/Server/GrepvineServer.swift"))
+        #expect(!PurityCheck.covers("Sources/Transport/Frame.swift"))
     }
 }

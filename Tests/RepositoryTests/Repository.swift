@@ -17,7 +17,7 @@ enum Repository {
 
     static func file(_ path: String) -> TextFile? { files.first { $0.path == path } }
 
-    /// Built things and the history are not the project's text.
+    /// Build products and version control data, which are not checked.
     private static let skipped: Set<String> = [".git", ".build", ".swiftpm", ".DS_Store"]
 
     private static func paths(in folder: String) -> [String] {
@@ -47,7 +47,7 @@ struct TextFile: Sendable {
             .map { Substring($0) }
     }
 
-    /// Nil for what is not UTF-8 text.
+    /// Reads the file at `path`; returns nil unless it is UTF-8 text.
     init?(path: String) {
         guard let data = try? Data(contentsOf: Repository.root.appending(path: path)),
             !data.contains(0), let text = String(data: data, encoding: .utf8)
@@ -55,8 +55,9 @@ struct TextFile: Sendable {
         self.init(path: path, text: text)
     }
 
-    /// Whether it holds this text, byte for byte: much faster than looking for its letters.
-    func holds(_ wanted: String) -> Bool {
+    /// Returns whether the file contains `wanted`. Compares bytes, which is much faster than
+    /// comparing characters.
+    func contains(_ wanted: String) -> Bool {
         let wanted = Array(wanted.utf8)
         return Array(text.utf8).withUnsafeBytes { bytes in
             guard !wanted.isEmpty, bytes.count >= wanted.count else { return false }
@@ -83,8 +84,8 @@ struct SwiftFile: Sendable {
 
     var path: String { file.path }
 
-    /// Functions of numbers alone: whoever imports them by name touches nothing of the world.
-    private static let mathematics: Set = ["asin", "cos", "sin"]
+    /// Pure maths functions, which pure modules may import by name.
+    private static let mathFunctions: Set = ["asin", "cos", "sin"]
 
     /// Every `import`, with the module's name and the line.
     var imports: [SwiftToken] {
@@ -93,7 +94,7 @@ struct SwiftFile: Sendable {
             guard tokens[index].isWord("import"), index == 0 || tokens[index - 1].text != "."
             else { return nil }
             let words = tokens[(index + 1)...].prefix(4).map(\.text)
-            if words.count == 4, words[0] == "func", Self.mathematics.contains(words[3]) {
+            if words.count == 4, words[0] == "func", Self.mathFunctions.contains(words[3]) {
                 return nil
             }
             return tokens[(index + 1)...].first { !kinds.contains($0.text) }
@@ -101,7 +102,7 @@ struct SwiftFile: Sendable {
     }
 }
 
-/// What breaks a rule, and where.
+/// A breach of a repository check, with its location.
 struct Violation: CustomStringConvertible, Equatable {
     let path: String
     let line: Int

@@ -26,18 +26,18 @@ struct RuleTests {
             .filter { $0.offset % 2 == 1 }.map { String($0.element) }
     }
 
-    @Test("every source and every test that the map names for a rule exists")
+    @Test("every source and test file listed in docs/rules.md exists")
     func pathsExist() throws {
         let rules = try Self.rules()
         #expect(rules.flatMap(\.names).count > 40)
         for rule in rules {
-            let gone = (rule.sources + rule.tests).filter { !Repository.exists($0) }
-            #expect(gone == [], "\(rule.names)")
+            let missing = (rule.sources + rule.tests).filter { !Repository.exists($0) }
+            #expect(missing == [], "\(rule.names)")
             #expect(rule.tests.allSatisfy { $0.hasPrefix("Tests/") }, "\(rule.names)")
         }
     }
 
-    @Test("a test that the map names for a rule names the rule")
+    @Test("each test file listed for a rule cites that rule")
     func testsNameTheirRules() throws {
         for rule in try Self.rules() {
             let silent = rule.tests.filter { path in
@@ -49,7 +49,7 @@ struct RuleTests {
         }
     }
 
-    @Test("every rule that a source or a test names is in the map")
+    @Test("every rule cited in a source or test file is in docs/rules.md")
     func namesAreKnown() throws {
         let known = Set(try Self.rules().flatMap(\.names))
         let unknown = Repository.swiftFiles.flatMap { file in
@@ -62,7 +62,8 @@ struct RuleTests {
         #expect(unknown == [])
     }
 
-    /// Rules in parentheses, in a comment or in a test's name: `(W2)`, `(R1, R2)`.
+    /// Returns the rule numbers cited in parentheses in a comment or test title: `(W2)`, `(R1,
+    /// R2)`.
     private static func names(in line: Substring) -> [String] {
         guard line.contains("//") || line.contains("\""), line.contains("(") else { return [] }
         return line.matches(of: /\(([A-Z]\d(?:, [A-Z]\d)*)\)/).flatMap { match in

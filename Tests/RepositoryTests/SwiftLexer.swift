@@ -1,11 +1,12 @@
-/// A word, a mark or a string of Swift source. Comments are gone.
+/// A word, punctuation mark or string literal in Swift source. Comments produce no tokens.
 struct SwiftToken: Sendable {
     enum Kind: Sendable {
         case word, mark, string
     }
 
     let kind: Kind
-    /// For a string what stands between its quotes, without interpolations.
+    /// The token's text. For a string literal, the content between the quotes without
+    /// interpolations.
     let text: String
     let line: Int
 
@@ -13,8 +14,8 @@ struct SwiftToken: Sendable {
     func isMark(_ mark: String) -> Bool { kind == .mark && text == mark }
 }
 
-/// Just enough of Swift's lexical rules to tell code from comments and strings: nested comments,
-/// raw and multi-line strings, and the code inside interpolations.
+/// A minimal Swift lexer that separates code from comments and strings. Handles nested comments,
+/// raw and multi-line strings, and code inside interpolations.
 struct SwiftLexer {
     private let bytes: [UInt8]
     private var index = 0

@@ -1,14 +1,14 @@
 import Testing
 
-@Suite("The tree is tidy")
+@Suite("Repository hygiene")
 struct TidinessTests {
-    /// Put together here, so that this file does not hold them.
+    /// To-do markers, concatenated so that this file does not contain them.
     private static let leftovers = ["TO" + "DO", "FIX" + "ME", "X" + "XX"]
     private static let homes = ["root", "home", "Users", "work"].map { "/\($0)/" }
 
-    @Test("work that is left stands in the roadmap, not in a comment")
+    @Test("no file contains a to-do marker; remaining work belongs in the roadmap")
     func noLeftovers() {
-        let files = Repository.files.filter { Self.leftovers.contains(where: $0.holds) }
+        let files = Repository.files.filter { Self.leftovers.contains(where: $0.contains) }
         let found = violations(in: files) { line in
             guard Self.leftovers.contains(where: line.contains) else { return nil }
             let words = line.split { !$0.isLetter && !$0.isNumber && $0 != "_" }
@@ -19,11 +19,11 @@ struct TidinessTests {
 
     @Test("no file names a directory of one developer's machine")
     func noHomes() {
-        let files = Repository.files.filter { Self.homes.contains(where: $0.holds) }
+        let files = Repository.files.filter { Self.homes.contains(where: $0.contains) }
         #expect(violations(in: files) { line in Self.homes.first(where: line.contains) } == [])
     }
 
-    @Test("a doc comment names its subject, and does not lean on the one above")
+    @Test("a doc comment names its subject instead of starting with a pronoun")
     func commentsStandAlone() {
         let openings = ["Those", "These", "Their", "They", "Its", "It", "Of", "The same"]
             .map { "/// \($0) " }
@@ -43,18 +43,18 @@ struct TidinessTests {
     func shortLines() {
         let code: Set = ["swift", "c", "h", "sh", "py"]
         let found = violations(in: Repository.files.filter { code.contains($0.fileExtension) }) {
-            // Most have no more bytes than that. The formatter leaves the comma of a list where it
-            // would otherwise break the line.
+            // Check the byte count first, because it is cheap. The formatter allows a trailing
+            // comma in column 101.
             guard $0.utf8.count > 100 else { return nil }
             return $0.count > ($0.hasSuffix(",") ? 101 : 100) ? "\($0.count) columns" : nil
         }
         #expect(found == [])
     }
 
-    @Test("lines end without blanks, and each file with one newline")
+    @Test("lines have no trailing whitespace, and each file ends with one newline")
     func noTrailingBlanks() {
         let found = violations(in: Repository.swiftFiles.map(\.file)) {
-            $0.hasSuffix(" ") || $0.hasSuffix("\t") ? "blanks at the end" : nil
+            $0.hasSuffix(" ") || $0.hasSuffix("\t") ? "trailing whitespace" : nil
         }
         let ends = Repository.files.filter {
             !$0.text.isEmpty && (!$0.text.hasSuffix("\n") || $0.text.hasSuffix("\n\n"))
@@ -63,19 +63,20 @@ struct TidinessTests {
         #expect(ends.map(\.path) == [])
     }
 
-    /// Files that are longer, each with its ceiling. Entries may only shrink or go.
-    private static let tall: [String: Int] = [:]
+    /// Files allowed to exceed the line limit, each with its own limit. Entries may only shrink or
+    /// be removed.
+    private static let lineLimitExceptions: [String: Int] = [:]
 
     @Test("no Swift file is longer than 450 lines")
     func shortFiles() {
         let found = Repository.swiftFiles.filter {
-            $0.file.lines.count - 1 > Self.tall[$0.path] ?? 450
+            $0.file.lines.count - 1 > Self.lineLimitExceptions[$0.path] ?? 450
         }
         #expect(found.map { "\($0.path): \($0.file.lines.count - 1) lines" } == [])
-        #expect(Self.tall.keys.filter { !Repository.exists($0) } == [])
+        #expect(Self.lineLimitExceptions.keys.filter { !Repository.exists($0) } == [])
     }
 
-    @Test("no test is switched off")
+    @Test("no test is disabled")
     func noDisabledTests() {
         let found = Repository.swiftFiles.filter { $0.path.hasPrefix("Tests/") }.flatMap { file in
             file.tokens.indices.filter {
@@ -85,7 +86,7 @@ struct TidinessTests {
         #expect(found == [])
     }
 
-    @Test("a file that only imports is the first of its folder, until there is another")
+    @Test("an import-only placeholder file is allowed only in an otherwise empty module")
     func noEmptyFiles() {
         let empty = Repository.swiftFiles.filter { $0.tokens.count <= 2 }
         let found = empty.filter { file in

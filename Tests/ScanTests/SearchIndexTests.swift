@@ -7,7 +7,7 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-@Suite("A search with an index finds what one without it finds")
+@Suite("Indexed search matches unindexed search")
 struct SearchIndexTests {
     private static let parts = [
         "needle", "hay", "stack", "Foo", "foo", "bar", "é", "É", "привет", "ПРИВЕТ", "ſ", "K",
@@ -54,49 +54,51 @@ struct SearchIndexTests {
         return query
     }
 
-    /// Rounds of a seed: a few, unless `GREPVINE_INDEX_ROUNDS` asks for more.
+    /// Rounds per seed: 6 unless `GREPVINE_INDEX_ROUNDS` is set.
     private static let rounds =
         ProcessInfo.processInfo.environment["GREPVINE_INDEX_ROUNDS"].flatMap { Int($0) } ?? 6
 
     @Test(
-        "whatever is written, overwritten and deleted before, during and after indexing",
+        "results match under writes and deletes before, during and after indexing",
         arguments: 1...4 as ClosedRange)
     func underWrites(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
-        let bench = SearchBench(unitSize: seed % 2 == 0 ? 256 : 2048, seed: seed)
+        let fixture = SearchFixture(blockSize: seed % 2 == 0 ? 256 : 2048, seed: seed)
         var skipped: UInt64 = 0
         for _ in 0..<Self.rounds {
             for _ in 0..<Int.random(in: 1..<120, using: &random) {
                 let key = Self.key(&random)
                 if Int.random(in: 0..<6, using: &random) == 0 {
-                    bench.delete(key)
+                    fixture.delete(key)
                 } else {
-                    bench.set(key, Self.value(&random))
+                    fixture.set(key, Self.value(&random))
                 }
-                if Int.random(in: 0..<30, using: &random) == 0 { bench.look() }
-                if Int.random(in: 0..<30, using: &random) == 0 { bench.finishOne() }
+                if Int.random(in: 0..<30, using: &random) == 0 { fixture.scheduleIndexing() }
+                if Int.random(in: 0..<30, using: &random) == 0 { fixture.finishOne() }
             }
-            if Int.random(in: 0..<3, using: &random) == 0 { bench.indexAll() }
-            skipped += try expectSame(bench, &random)
+            if Int.random(in: 0..<3, using: &random) == 0 { fixture.indexAll() }
+            skipped += try expectSame(fixture, &random)
         }
-        #expect(bench.attached > 2)
+        #expect(fixture.attached > 2)
         #expect(skipped > 0)
     }
 
-    /// Returns how many bytes indexes ruled out.
+    /// Checks random queries with and without the index; returns the bytes that the index skipped.
     private func expectSame(
-        _ bench: SearchBench, _ random: inout SeededGenerator
+        _ fixture: SearchFixture, _ random: inout SeededGenerator
     ) throws -> UInt64 {
         var skipped: UInt64 = 0
-        let (indexed, plain) = (bench.snapshot(withIndex: true), bench.snapshot(withIndex: false))
+        let (indexed, plain) = (
+            fixture.snapshot(withIndex: true), fixture.snapshot(withIndex: false)
+        )
         let queries = (0..<8).map { _ in Self.query(&random) }
-        let expected = try queries.map { try bench.expected($0) }
-        // The snapshots are of this moment, whatever is written now.
-        for _ in 0..<30 { bench.set(Self.key(&random), Self.value(&random)) }
-        bench.indexAll()
+        let expected = try queries.map { try fixture.expected($0) }
+        // Later writes must not affect the snapshots.
+        for _ in 0..<30 { fixture.set(Self.key(&random), Self.value(&random)) }
+        fixture.indexAll()
         for (query, hits) in zip(queries, expected) {
-            let with = try SearchBench.run(query, indexed)
-            let without = try SearchBench.run(query, plain)
+            let with = try SearchFixture.run(query, indexed)
+            let without = try SearchFixture.run(query, plain)
             #expect(with.hits == hits, "\(query)")
             #expect(without.hits == hits, "\(query)")
             #expect(without.work.skippedBytes == 0)
@@ -105,41 +107,41 @@ struct SearchIndexTests {
         return skipped
     }
 
-    @Test("only of the partitions and behind the key that were asked for")
+    @Test("a search covers only the requested partitions and the keys after its cursor")
     func parts() throws {
         var random = SeededGenerator(seed: 77)
-        let bench = SearchBench()
-        for number in 0..<400 { bench.set(Key("key\(number)"), Self.value(&random)) }
-        bench.indexAll()
+        let fixture = SearchFixture()
+        for number in 0..<400 { fixture.set(Key("key\(number)"), Self.value(&random)) }
+        fixture.indexAll()
         let partitions = PartitionSet(Partition.all.filter { $0.number % 3 == 1 })
         for pattern in Self.patterns {
             let query = GrepQuery(pattern)
-            let found = try SearchBench.run(
-                query, bench.snapshot(withIndex: true), partitions: partitions, after: "key2")
-            let hits = try bench.expected(query, partitions: partitions, after: "key2")
+            let found = try SearchFixture.run(
+                query, fixture.snapshot(withIndex: true), partitions: partitions, after: "key2")
+            let hits = try fixture.expected(query, partitions: partitions, after: "key2")
             #expect(found.hits == hits, "\(pattern)")
         }
     }
 
-    @Test("in the order of keys and no further than a limit or a prefix asks for")
-    func early() throws {
-        let bench = SearchBench(segmentSize: 1 << 20, unitSize: 8192)
+    @Test("a search runs in key order and stops early for a limit or a prefix")
+    func stopsEarly() throws {
+        let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192)
         for number in 0..<4000 {
             let words = (0..<200).map { "word\((number * 7 + $0 * 13) % 500)" }
             let lines = words.joined(separator: number % 2 == 0 ? " " : "\n")
-            bench.set(Key("k\(number * 7919 % 4000)/x"), Array(lines.utf8))
+            fixture.set(Key("k\(number * 7919 % 4000)/x"), Array(lines.utf8))
         }
-        for number in stride(from: 0, to: 4000, by: 9) { bench.delete(Key("k\(number)/x")) }
-        bench.indexAll()
-        bench.set("k2000/x", Array("word1 is here, too".utf8))
-        let snapshot = bench.snapshot(withIndex: true)
+        for number in stride(from: 0, to: 4000, by: 9) { fixture.delete(Key("k\(number)/x")) }
+        fixture.indexAll()
+        fixture.set("k2000/x", Array("word1 is here, too".utf8))
+        let snapshot = fixture.snapshot(withIndex: true)
         for (pattern, limit) in [("word1", 10), ("w.rd[17]", 3), ("word499", 500), ("w?x", 40)] {
             for output in [GrepQuery.Output.lines, .lineCounts, .keys] {
                 var query = GrepQuery(pattern)
                 query.output = output
-                let all = try SearchBench.run(query, snapshot).hits
+                let all = try SearchFixture.run(query, snapshot).hits
                 query.limit = limit
-                let (hits, work) = try SearchBench.run(query, snapshot)
+                let (hits, work) = try SearchFixture.run(query, snapshot)
                 let found = output == .lines ? hits.reduce(0) { $0 + $1.matchingLines } : hits.count
                 #expect(hits.map(\.key) == all.prefix(hits.count).map(\.key))
                 #expect(found > limit || hits.count == all.count)
@@ -148,30 +150,30 @@ struct SearchIndexTests {
         }
         var query = GrepQuery("w.rd1")
         query.keyPrefix = Array("k39".utf8)
-        let (hits, work) = try SearchBench.run(query, snapshot)
-        #expect(hits == (try bench.expected(query)))
+        let (hits, work) = try SearchFixture.run(query, snapshot)
+        #expect(hits == (try fixture.expected(query)))
         #expect(work.scannedBytes < 1_500_000)
-        let rest = try SearchBench.run(query, snapshot, after: "k395/x")
-        #expect(rest.hits == (try bench.expected(query, after: "k395/x")))
+        let rest = try SearchFixture.run(query, snapshot, after: "k395/x")
+        #expect(rest.hits == (try fixture.expected(query, after: "k395/x")))
     }
 
-    @Test("and looks at little for it when the text is rare")
+    @Test("the index skips most bytes when the pattern is rare")
     func selective() throws {
-        let bench = SearchBench(segmentSize: 1 << 20, unitSize: 8192)
+        let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192)
         for number in 0..<3000 {
             let words = (0..<40).map { "word\((number * 7 + $0 * 13) % 500)" }
-            bench.set(Key("key\(number)"), Array(words.joined(separator: " ").utf8))
+            fixture.set(Key("key\(number)"), Array(words.joined(separator: " ").utf8))
         }
-        bench.set("rare", Array("somewhere a needle\n".utf8))
-        bench.indexAll()
-        let found = try SearchBench.run(GrepQuery("needle"), bench.snapshot(withIndex: true))
+        fixture.set("rare", Array("somewhere a needle\n".utf8))
+        fixture.indexAll()
+        let found = try SearchFixture.run(GrepQuery("needle"), fixture.snapshot(withIndex: true))
         #expect(found.hits.map(\.key) == ["rare"])
         #expect(found.work.scannedBytes < 100_000)
         #expect(found.work.skippedBytes > 900_000)
-        let none = try SearchBench.run(GrepQuery("nowhere"), bench.snapshot(withIndex: true))
+        let none = try SearchFixture.run(GrepQuery("nowhere"), fixture.snapshot(withIndex: true))
         #expect(none.hits == [])
         #expect(none.work.candidateBlocks == 0)
-        let scan = try SearchBench.run(GrepQuery("w..d"), bench.snapshot(withIndex: true))
+        let scan = try SearchFixture.run(GrepQuery("w..d"), fixture.snapshot(withIndex: true))
         #expect(scan.work.skippedBytes == 0)
         #expect(scan.hits.count == 3000)
     }

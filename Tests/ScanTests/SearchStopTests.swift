@@ -8,24 +8,24 @@ import Testing
 
 struct SearchStopTests {
     private static let snapshot: [SegmentSnapshot] = {
-        let bench = SearchBench(segmentSize: 4 << 20, unitSize: 8192)
+        let fixture = SearchFixture(segmentSize: 4 << 20, blockSize: 8192)
         var random = SeededGenerator(seed: 8)
         let letters = Array("abcdefghijklmnopqrstuvwxyz  ".utf8)
         for (key, size) in [("a", 100), ("b", 120_000)] {
             let text = (0..<size).map { _ in letters.randomElement(using: &random) ?? 97 }
-            bench.set(Key(key), text + Array("\nxyz 7\n".utf8))
+            fixture.set(Key(key), text + Array("\nxyz 7\n".utf8))
         }
-        return bench.snapshot(withIndex: false)
+        return fixture.snapshot(withIndex: false)
     }()
 
     private struct Outcome {
         var hits: [DocumentHit] = []
         var state = SearchState.inProgress
-        var asked = 0
+        var stopChecks = 0
     }
 
-    /// Searches until it is asked for the nth time whether that is enough.
-    private func run(_ query: GrepQuery, stopAt most: Int = .max) throws -> Outcome {
+    /// Runs `query` and makes `shouldStop` return true from its `maxChecks`th call on.
+    private func run(_ query: GrepQuery, stopAt maxChecks: Int = .max) throws -> Outcome {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: PartitionSet(Partition.all), after: nil,
@@ -35,8 +35,8 @@ struct SearchStopTests {
         while !outcome.state.isFinal {
             let report = search.report(
                 shouldStop: {
-                    outcome.asked += 1
-                    return outcome.asked >= most
+                    outcome.stopChecks += 1
+                    return outcome.stopChecks >= maxChecks
                 }, shouldYield: { false })
             outcome.hits += report.hits
             outcome.state = report.state
@@ -45,22 +45,24 @@ struct SearchStopTests {
     }
 
     @Test(
-        "a search can end in the midst of a document, of which it then returns nothing",
+        "a search can stop inside a document and then returns no hits from it",
         arguments: [GrepQuery.Output.lines, .matchCounts, .lineCounts])
     func stops(_ output: GrepQuery.Output) throws {
         var query = GrepQuery("[a-q].{400}[A-Z]|yz \\d")
         query.output = output
-        let whole = try run(query)
-        #expect(whole.state == .complete && whole.hits.count == 2)
-        let between = try run(GrepQuery("yz 7")).asked
+        let complete = try run(query)
+        #expect(complete.state == .complete && complete.hits.count == 2)
+        let between = try run(GrepQuery("yz 7")).stopChecks
         #expect(
-            whole.asked > between + 4,
-            "\(whole.asked), \(between): no more often than between documents")
-        for most in stride(from: 1, through: whole.asked, by: max(1, whole.asked / 4)) {
-            let part = try run(query, stopAt: most)
-            #expect(part.state == .timedOut, "\(most) of \(whole.asked)")
-            #expect(part.asked <= most + 8)
-            #expect(whole.hits.starts(with: part.hits))
+            complete.stopChecks > between + 4,
+            "\(complete.stopChecks), \(between): shouldStop is checked only between documents")
+        for maxChecks in stride(
+            from: 1, through: complete.stopChecks, by: max(1, complete.stopChecks / 4))
+        {
+            let partial = try run(query, stopAt: maxChecks)
+            #expect(partial.state == .timedOut, "\(maxChecks) of \(complete.stopChecks)")
+            #expect(partial.stopChecks <= maxChecks + 8)
+            #expect(complete.hits.starts(with: partial.hits))
         }
     }
 }

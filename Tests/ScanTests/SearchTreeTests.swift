@@ -7,9 +7,9 @@ import Testing
 @testable import GrepvineScan
 @testable import NodeTestSupport
 
-/// Two hundred patterns over real files. `GREPVINE_TREE` names a larger tree than the licences of
-/// the machine and the sources of this package.
-@Suite("Two hundred patterns find the same with and without an index")
+/// Runs two hundred patterns over real files: by default the system's licences and this package's
+/// sources. Set `GREPVINE_TREE` to use a larger directory.
+@Suite("Indexed and unindexed search agree on real files")
 struct SearchTreeTests {
     private static let fixed = [
         "return", "static", "the", "license", "LICENSE", "warranty", "Copyright",
@@ -47,8 +47,8 @@ struct SearchTreeTests {
             + files("/usr/share/common-licenses", limit: 200 << 10)
     }
 
-    /// Pieces of the documents themselves, cut anywhere.
-    private static func cuttings(
+    /// Returns literal queries for random substrings of the documents.
+    private static func substringQueries(
         _ documents: [(String, [UInt8])], _ random: inout SeededGenerator
     ) -> [GrepQuery] {
         var queries: [GrepQuery] = []
@@ -56,8 +56,8 @@ struct SearchTreeTests {
             guard let document = documents.randomElement(using: &random)?.1, document.count > 40
             else { continue }
             let start = Int.random(in: 0..<document.count - 30, using: &random)
-            let piece = document[start..<start + Int.random(in: 2...24, using: &random)]
-            guard let text = String(validating: piece, as: UTF8.self), !text.contains("\n")
+            let substring = document[start..<start + Int.random(in: 2...24, using: &random)]
+            guard let text = String(validating: substring, as: UTF8.self), !text.contains("\n")
             else { continue }
             var query = GrepQuery(text)
             query.options.isLiteral = true
@@ -68,28 +68,30 @@ struct SearchTreeTests {
         return queries
     }
 
-    @Test("keys, counts and lines")
+    @Test("keys, counts and lines are the same with and without an index")
     func same() throws {
         var random = SeededGenerator(seed: 4)
         let documents = Self.documents()
         let isLarge = documents.reduce(0) { $0 + $1.1.count } > 64 << 20
-        let bench = SearchBench(segmentSize: isLarge ? 32 << 20 : 1 << 17, unitSize: 8192)
-        for (name, bytes) in documents { bench.set(Key(name), bytes) }
-        bench.indexAll()
-        var queries = Self.fixed.map { GrepQuery($0) } + Self.cuttings(documents, &random)
+        let fixture = SearchFixture(segmentSize: isLarge ? 32 << 20 : 1 << 17, blockSize: 8192)
+        for (name, bytes) in documents { fixture.set(Key(name), bytes) }
+        fixture.indexAll()
+        var queries = Self.fixed.map { GrepQuery($0) } + Self.substringQueries(documents, &random)
         queries += Self.fixed.prefix(40).map { pattern in
             var query = GrepQuery(pattern)
             query.options.ignoresCase = true
             return query
         }
         #expect(queries.count >= 200)
-        let (indexed, plain) = (bench.snapshot(withIndex: true), bench.snapshot(withIndex: false))
+        let (indexed, plain) = (
+            fixture.snapshot(withIndex: true), fixture.snapshot(withIndex: false)
+        )
         var narrowed = 0
         for (number, query) in queries.enumerated() {
             var query = query
             query.output = [.lineCounts, .lines, .keys][number % 3]
-            let with = try SearchBench.run(query, indexed)
-            let without = try SearchBench.run(query, plain)
+            let with = try SearchFixture.run(query, indexed)
+            let without = try SearchFixture.run(query, plain)
             #expect(with.hits == without.hits, "\(query)")
             if with.work.skippedBytes > 0 { narrowed += 1 }
         }

@@ -5,12 +5,12 @@ import Testing
 @testable import GrepvineEngine
 @testable import NodeTestSupport
 
-/// Lua scripts on one key, of the kinds that libraries send.
-@Suite("Scripts")
+/// Tests Lua scripts of the kinds that client libraries send.
+@Suite("Lua scripts")
 struct ScriptTests {
-    private let face = TestFace(TestNode())
+    private let client = TestRedisClient(TestNode())
 
-    @Test("release of a lock: delete the key if the value is mine")
+    @Test("a lock release script deletes the key only if the token matches")
     func release() {
         let text = """
             local token = redis.call('get', KEYS[1])
@@ -18,58 +18,59 @@ struct ScriptTests {
             redis.call('del', KEYS[1])
             return 1
             """
-        _ = face.call("SET", "lock", "me")
-        #expect(face.call("EVAL", text, "1", "lock", "you") == ":0\r\n")
+        _ = client.call("SET", "lock", "me")
+        #expect(client.call("EVAL", text, "1", "lock", "you") == ":0\r\n")
         let name = SHA1.hexDigest(of: Array(text.utf8))
-        #expect(face.call("EVALSHA", name, "1", "lock", "me") == ":1\r\n")
-        #expect(face.call("GET", "lock") == "$-1\r\n")
-        #expect(face.call("SCRIPT", "EXISTS", name, "x") == "*2\r\n:1\r\n:0\r\n")
-        #expect(face.call("SCRIPT", "FLUSH") == "+OK\r\n")
-        #expect(face.call("EVALSHA", name, "1", "lock", "me").hasPrefix("-NOSCRIPT"))
-        #expect(face.call("SCRIPT", "LOAD", text) == "$40\r\n\(name)\r\n")
+        #expect(client.call("EVALSHA", name, "1", "lock", "me") == ":1\r\n")
+        #expect(client.call("GET", "lock") == "$-1\r\n")
+        #expect(client.call("SCRIPT", "EXISTS", name, "x") == "*2\r\n:1\r\n:0\r\n")
+        #expect(client.call("SCRIPT", "FLUSH") == "+OK\r\n")
+        #expect(client.call("EVALSHA", name, "1", "lock", "me").hasPrefix("-NOSCRIPT"))
+        #expect(client.call("SCRIPT", "LOAD", text) == "$40\r\n\(name)\r\n")
     }
 
-    @Test("errors keep the code that tells them apart, and what is no script is refused")
+    @Test("script errors keep their error code, and invalid Lua is rejected")
     func errors() {
         let text = "return redis.call('xreadgroup', 'group', 'g', 'me', 'streams', KEYS[1], '>')"
-        #expect(face.call("EVAL", text, "1", "k").hasPrefix("-NOGROUP "))
-        #expect(face.call("EVAL", "error('odd')", "1", "k").hasPrefix("-ERR "))
-        #expect(face.call("EVAL", "error({err = 'MINE x'})", "1", "k") == "-MINE x\r\n")
+        #expect(client.call("EVAL", text, "1", "k").hasPrefix("-NOGROUP "))
+        #expect(client.call("EVAL", "error('odd')", "1", "k").hasPrefix("-ERR "))
+        #expect(client.call("EVAL", "error({err = 'MINE x'})", "1", "k") == "-MINE x\r\n")
         let strict = "#!lua flags=no-writes\nreturn redis.call('set', KEYS[1], 1)"
-        #expect(face.call("EVAL", strict, "1", "k").hasPrefix("-ERR Write commands"))
-        let refusal = face.call("SCRIPT", "LOAD", "return (")
+        #expect(client.call("EVAL", strict, "1", "k").hasPrefix("-ERR Write commands"))
+        let rejection = client.call("SCRIPT", "LOAD", "return (")
         #expect(
-            refusal.hasPrefix("-ERR Error compiling script") && refusal.contains("user_script:1"))
+            rejection.hasPrefix("-ERR Error compiling script")
+                && rejection.contains("user_script:1"))
     }
 
-    @Test("names of keys are told as the script has left them")
+    @Test("DBSIZE and KEYS in a script see the script's own writes")
     func names() {
-        _ = face.call("SET", "old", "1")
-        _ = face.call("SET", "kept", "1")
+        _ = client.call("SET", "old", "1")
+        _ = client.call("SET", "kept", "1")
         let text = """
             redis.call('set', 'new', 1)
             redis.call('del', 'old')
             return {redis.call('dbsize'), redis.call('keys', '*'), redis.call('keys', 'n*')}
             """
         #expect(
-            face.call("EVAL", text, "0")
+            client.call("EVAL", text, "0")
                 == "*3\r\n:2\r\n*2\r\n$4\r\nkept\r\n$3\r\nnew\r\n*1\r\n$3\r\nnew\r\n")
     }
 
-    @Test("a fixed window: count, and expire with the first hit")
+    @Test("a fixed-window rate limiter sets the expiry only on the first hit")
     func window() {
         let text = """
             local hits = redis.call('INCRBY', KEYS[1], tonumber(ARGV[1]))
             if tonumber(hits) == tonumber(ARGV[1]) then redis.call('EXPIRE', KEYS[1], ARGV[2]) end
             return hits
             """
-        #expect(face.call("EVAL", text, "1", "limit", "2", "60") == ":2\r\n")
-        #expect(face.call("EVAL", text, "1", "limit", "2", "90") == ":4\r\n")
-        #expect(face.call("TTL", "limit") == ":60\r\n")
+        #expect(client.call("EVAL", text, "1", "limit", "2", "60") == ":2\r\n")
+        #expect(client.call("EVAL", text, "1", "limit", "2", "90") == ":4\r\n")
+        #expect(client.call("TTL", "limit") == ":60\r\n")
     }
 
     @Test(
-        "values go both ways as in Redis",
+        "values convert between Lua and RESP as in Redis",
         arguments: [
             ("return 3.99", ":3\r\n"), ("return -3.99", ":-3\r\n"), ("return 'x'", "$1\r\nx\r\n"),
             ("return nil", "$-1\r\n"), ("return false", "$-1\r\n"), ("return true", ":1\r\n"),
@@ -108,11 +109,11 @@ struct ScriptTests {
             ("return redis.call('set', KEYS[1], 'v', 'NX')['ok']", "$2\r\nOK\r\n"),
         ])
     func conversions(_ text: String, _ reply: String) {
-        #expect(face.call("EVAL", text, "1", "k", "a") == reply)
+        #expect(client.call("EVAL", text, "1", "k", "a") == reply)
     }
 
     @Test(
-        "a script that fails changes nothing and ends in time",
+        "a failing or runaway script terminates and changes nothing",
         arguments: [
             "redis.call('set', KEYS[1], 'x') error('stop')", "while true do end",
             "while true do pcall(function() while true do end end) end",
@@ -129,15 +130,15 @@ struct ScriptTests {
             "local function f() return f() + 1 end return f()", "return ('x'):rep(1e9)",
         ])
     func failures(_ text: String) {
-        _ = face.call("SET", "k", "old")
-        let reply = face.call("EVAL", text, "1", "k")
+        _ = client.call("SET", "k", "old")
+        let reply = client.call("EVAL", text, "1", "k")
         #expect(reply.hasPrefix("-") || reply.hasPrefix("*"), "\(reply.prefix(80))")
-        #expect(face.call("GET", "k") == "$3\r\nold\r\n")
+        #expect(client.call("GET", "k") == "$3\r\nold\r\n")
     }
 
-    @Test("a script that finds its keys as it goes is run a few times, not once for each")
+    @Test("a script with thousands of undeclared keys needs only a few reruns")
     func manyKeys() {
-        _ = face.call("SET", "n1", "5")
+        _ = client.call("SET", "n1", "5")
         let text = """
             local sum = 0
             for i = 1, 3000 do
@@ -147,50 +148,50 @@ struct ScriptTests {
             end
             return sum
             """
-        #expect(face.complete(["EVAL", text, "0"]) == ":4501500\r\n")
-        #expect(face.complete(["MGET", "n1", "n3000"]) == "*2\r\n$1\r\n6\r\n$4\r\n3000\r\n")
+        #expect(client.complete(["EVAL", text, "0"]) == ":4501500\r\n")
+        #expect(client.complete(["MGET", "n1", "n3000"]) == "*2\r\n$1\r\n6\r\n$4\r\n3000\r\n")
     }
 
-    @Test("a command on several keys that fails leaves nothing behind")
+    @Test("a failed multi-key command has no effect")
     func failedCommand() {
-        _ = face.complete(["XGROUP", "CREATE", "s1", "g", "0", "MKSTREAM"])
-        _ = face.call("XADD", "s1", "1-0", "a", "b")
+        _ = client.complete(["XGROUP", "CREATE", "s1", "g", "0", "MKSTREAM"])
+        _ = client.call("XADD", "s1", "1-0", "a", "b")
         let read = ["XREADGROUP", "GROUP", "g", "me", "STREAMS", "s1"]
-        #expect(face.complete(read + ["s2", ">", ">"]).hasPrefix("-NOGROUP"))
-        #expect(face.complete(read + [">"]).contains("1-0"))
+        #expect(client.complete(read + ["s2", ">", ">"]).hasPrefix("-NOGROUP"))
+        #expect(client.complete(read + [">"]).contains("1-0"))
     }
 
-    @Test("scripts are part of transactions that watch")
+    @Test("a script can run in a transaction with WATCH")
     func watched() {
-        _ = face.complete(["WATCH", "a"])
-        _ = face.call("MULTI")
-        _ = face.call("SET", "a", "5")
-        _ = face.call("EVAL", "return redis.call('incr', KEYS[1])", "1", "a")
-        #expect(face.complete(["EXEC"]) == "*2\r\n+OK\r\n:6\r\n")
+        _ = client.complete(["WATCH", "a"])
+        _ = client.call("MULTI")
+        _ = client.call("SET", "a", "5")
+        _ = client.call("EVAL", "return redis.call('incr', KEYS[1])", "1", "a")
+        #expect(client.complete(["EXEC"]) == "*2\r\n+OK\r\n:6\r\n")
     }
 
-    @Test("a script may touch several keys, also those that it was not given")
+    @Test("a script can access several keys, including undeclared ones")
     func severalKeys() {
-        #expect(face.call("EVAL", "return 1", "0") == ":1\r\n")
-        _ = face.call("MSET", "a", "1", "b", "2")
+        #expect(client.call("EVAL", "return 1", "0") == ":1\r\n")
+        _ = client.call("MSET", "a", "1", "b", "2")
         let sum = "return redis.call('get', KEYS[1]) + redis.call('get', KEYS[2])"
-        #expect(face.call("EVAL", sum, "2", "a", "b") == ":3\r\n")
-        #expect(face.call("EVAL", "return redis.call('get', 'b')", "1", "a") == "$1\r\n2\r\n")
+        #expect(client.call("EVAL", sum, "2", "a", "b") == ":3\r\n")
+        #expect(client.call("EVAL", "return redis.call('get', 'b')", "1", "a") == "$1\r\n2\r\n")
         let clear = "for _, key in ipairs(redis.call('keys', '*')) do redis.call('del', key) end"
-        #expect(face.complete(["EVAL", clear, "0"]) == "$-1\r\n")
-        #expect(face.call("EXISTS", "a", "b") == ":0\r\n")
+        #expect(client.complete(["EVAL", clear, "0"]) == "$-1\r\n")
+        #expect(client.call("EXISTS", "a", "b") == ":0\r\n")
     }
 
-    @Test("a script that scans gets a thousand names at once, and a cursor for the others")
+    @Test("SCAN in a script returns 1,000 keys per call and a cursor")
     func scans() {
         for start in stride(from: 0, to: 2500, by: 500) {
             let pairs = (start..<start + 500).flatMap { ["job:\($0)", "x"] }
-            _ = face.complete(["MSET"] + pairs)
+            _ = client.complete(["MSET"] + pairs)
         }
         var (cursor, found, calls) = ("0", Set<String>(), 0)
         repeat {
             let scan = "return redis.call('scan', ARGV[1], 'COUNT', 10)"
-            let lines = face.complete(["EVAL", scan, "0", cursor]).split(separator: "\r\n")
+            let lines = client.complete(["EVAL", scan, "0", cursor]).split(separator: "\r\n")
                 .map(String.init)
             cursor = lines[2]
             found.formUnion(lines.filter { $0.hasPrefix("job:") })
@@ -200,49 +201,50 @@ struct ScriptTests {
         #expect(calls == 3)
     }
 
-    @Test("a script says names as the clients of its database do, also of keys that it makes")
+    @Test("a script resolves key names in the selected database, including computed names")
     func databases() {
-        _ = face.call("SET", "a", "0")
-        _ = face.call("SELECT", "1")
+        _ = client.call("SET", "a", "0")
+        _ = client.call("SELECT", "1")
         let own = "redis.call('set', KEYS[1] .. ':job', ARGV[1]) return KEYS[1]"
-        #expect(face.call("EVAL", own, "1", "a", "x") == "$1\r\na\r\n")
-        #expect(face.call("GET", "a:job") == "$1\r\nx\r\n")
-        #expect(face.call("GET", "a") == "$-1\r\n")
+        #expect(client.call("EVAL", own, "1", "a", "x") == "$1\r\na\r\n")
+        #expect(client.call("GET", "a:job") == "$1\r\nx\r\n")
+        #expect(client.call("GET", "a") == "$-1\r\n")
         let listed = "$5\r\na:job\r\n"
         #expect(
-            face.complete(["EVAL", "return redis.call('keys', '*')", "0"]) == "*1\r\n" + listed)
+            client.complete(["EVAL", "return redis.call('keys', '*')", "0"]) == "*1\r\n" + listed)
         #expect(
-            face.complete(["EVAL", "return redis.call('scan', 0, 'MATCH', 'a*')[2]", "0"])
+            client.complete(["EVAL", "return redis.call('scan', 0, 'MATCH', 'a*')[2]", "0"])
                 == "*1\r\n" + listed)
-        #expect(face.complete(["EVAL", "return redis.call('randomkey')", "0"]) == listed)
-        _ = face.call("RPUSH", "list", "x")
+        #expect(client.complete(["EVAL", "return redis.call('randomkey')", "0"]) == listed)
+        _ = client.call("RPUSH", "list", "x")
         #expect(
-            face.complete(["EVAL", "return redis.call('blpop', 'list', 0)", "0"])
+            client.complete(["EVAL", "return redis.call('blpop', 'list', 0)", "0"])
                 == "*2\r\n$4\r\nlist\r\n$1\r\nx\r\n")
-        // MULTI sends the script on, with its database.
-        _ = face.call("MULTI")
-        _ = face.call("EVAL", own, "1", "b", "y")
-        _ = face.call("GET", "b:job")
-        #expect(face.complete(["EXEC"]) == "*2\r\n$1\r\nb\r\n$1\r\ny\r\n")
-        _ = face.call("SELECT", "0")
-        #expect(face.complete(["EVAL", "return redis.call('dbsize')", "0"]) == ":1\r\n")
-        #expect(face.call("GET", "a") == "$1\r\n0\r\n")
+        // A script queued by MULTI keeps its database.
+        _ = client.call("MULTI")
+        _ = client.call("EVAL", own, "1", "b", "y")
+        _ = client.call("GET", "b:job")
+        #expect(client.complete(["EXEC"]) == "*2\r\n$1\r\nb\r\n$1\r\ny\r\n")
+        _ = client.call("SELECT", "0")
+        #expect(client.complete(["EVAL", "return redis.call('dbsize')", "0"]) == ":1\r\n")
+        #expect(client.call("GET", "a") == "$1\r\n0\r\n")
     }
 
     @Test(
-        "a script that was sent to change nothing does not",
+        "EVAL_RO rejects write commands",
         arguments: ["redis.call('set', KEYS[1], 'x')", "redis.call('del', 'k')"])
     func readOnly(_ text: String) {
-        _ = face.call("SET", "k", "old")
-        #expect(face.call("EVAL_RO", text, "1", "k").hasPrefix("-ERR Write commands are not"))
+        _ = client.call("SET", "k", "old")
+        #expect(client.call("EVAL_RO", text, "1", "k").hasPrefix("-ERR Write commands are not"))
         #expect(
-            face.call("EVAL_RO", "return redis.call('get', KEYS[1])", "1", "k").hasSuffix("old\r\n")
+            client.call("EVAL_RO", "return redis.call('get', KEYS[1])", "1", "k").hasSuffix(
+                "old\r\n")
         )
     }
 
-    @Test("keys are counted")
+    @Test("EVAL validates the number of keys")
     func keyCount() {
-        #expect(face.call("EVAL", "return 1", "2", "a").hasPrefix("-ERR Number of keys"))
-        #expect(face.call("EVAL", "return 1", "x", "a").hasPrefix("-ERR value is not"))
+        #expect(client.call("EVAL", "return 1", "2", "a").hasPrefix("-ERR Number of keys"))
+        #expect(client.call("EVAL", "return 1", "x", "a").hasPrefix("-ERR value is not"))
     }
 }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 @testable import GrepvineSearch
 
-/// Documents that have gone wrong in somebody's grep before.
+/// Edge-case documents that are known to trip up grep implementations.
 enum Corpus {
     static let documents: [[UInt8]] = [
         [],
@@ -49,7 +49,7 @@ enum Corpus {
     }
 }
 
-/// A line that matches and where, by number from 1.
+/// A matching line: its 1-based number and the byte ranges of its matches.
 struct FoundLine: Hashable, CustomStringConvertible {
     var number: Int
     var matches: [Range<Int>]
@@ -62,7 +62,7 @@ struct FoundLine: Hashable, CustomStringConvertible {
 }
 
 extension GrepQuery {
-    /// A query with options written as ripgrep's letters: i, w, v, F.
+    /// Creates a query whose options are given as ripgrep's flag letters: i, w, v, F.
     init(_ pattern: String, options letters: String) {
         self.init(pattern)
         options.ignoresCase = letters.contains("i")

@@ -3,48 +3,49 @@ import Testing
 
 @testable import GrepvineSearch
 
-/// Which documents are searched at all.
+/// Tests the filters that select the documents to search: key globs, JSON paths and metadata.
 struct FilterTests {
     struct GlobCase: Sendable {
         var globs: [String]
         var admitted: [String]
-        var refused: [String]
+        var rejected: [String]
     }
 
     static let globCases = [
-        GlobCase(globs: ["*.c"], admitted: ["a.c", "x/y/a.c"], refused: ["a.cc", "c", "a.c/b"]),
-        GlobCase(globs: ["!*.c"], admitted: ["a.h", "c"], refused: ["a.c", "x/a.c", "a.c/b"]),
-        GlobCase(globs: ["/a.c"], admitted: ["a.c", "/a.c", "./a.c"], refused: ["x/a.c"]),
-        GlobCase(globs: ["src/*.c"], admitted: ["src/a.c"], refused: ["x/src/a.c", "src/x/a.c"]),
-        GlobCase(globs: ["src/**"], admitted: ["src/a", "src/x/y"], refused: ["src", "a/src/b"]),
+        GlobCase(globs: ["*.c"], admitted: ["a.c", "x/y/a.c"], rejected: ["a.cc", "c", "a.c/b"]),
+        GlobCase(globs: ["!*.c"], admitted: ["a.h", "c"], rejected: ["a.c", "x/a.c", "a.c/b"]),
+        GlobCase(globs: ["/a.c"], admitted: ["a.c", "/a.c", "./a.c"], rejected: ["x/a.c"]),
+        GlobCase(globs: ["src/*.c"], admitted: ["src/a.c"], rejected: ["x/src/a.c", "src/x/a.c"]),
+        GlobCase(globs: ["src/**"], admitted: ["src/a", "src/x/y"], rejected: ["src", "a/src/b"]),
         GlobCase(
-            globs: ["**/src/*.h"], admitted: ["src/a.h", "x/y/src/a.h"], refused: ["src/x/a.h"]),
-        GlobCase(globs: ["a/**/b"], admitted: ["a/b", "a/x/y/b"], refused: ["ab", "a/bb"]),
+            globs: ["**/src/*.h"], admitted: ["src/a.h", "x/y/src/a.h"], rejected: ["src/x/a.h"]),
+        GlobCase(globs: ["a/**/b"], admitted: ["a/b", "a/x/y/b"], rejected: ["ab", "a/bb"]),
         GlobCase(
-            globs: ["*.{c,h}", "!main*"], admitted: ["a.h", "x/a.c"], refused: ["main.c", "a.py"]),
-        GlobCase(globs: ["!*.c", "keep.c"], admitted: ["keep.c"], refused: ["a.c", "a.h"]),
-        GlobCase(globs: ["!vendor"], admitted: ["vendors/a"], refused: ["vendor", "x/vendor/a/b"]),
-        GlobCase(globs: ["!vendor/"], admitted: ["x/vendor"], refused: ["vendor/a"]),
-        GlobCase(globs: ["?[a-c]"], admitted: ["xa", "éb"], refused: ["a", "xd", "xab"]),
-        GlobCase(globs: ["[!a]x"], admitted: ["bx"], refused: ["ax", "/x/ax"]),
-        GlobCase(globs: [""], admitted: ["a", "b/c"], refused: []),
-        GlobCase(globs: ["\\*"], admitted: ["*"], refused: ["a"]),
-        GlobCase(globs: ["{a,{b,c}d}"], admitted: ["a", "bd", "cd"], refused: ["b", "ad"]),
+            globs: ["*.{c,h}", "!main*"], admitted: ["a.h", "x/a.c"], rejected: ["main.c", "a.py"]),
+        GlobCase(globs: ["!*.c", "keep.c"], admitted: ["keep.c"], rejected: ["a.c", "a.h"]),
+        GlobCase(
+            globs: ["!vendor"], admitted: ["vendors/a"], rejected: ["vendor", "x/vendor/a/b"]),
+        GlobCase(globs: ["!vendor/"], admitted: ["x/vendor"], rejected: ["vendor/a"]),
+        GlobCase(globs: ["?[a-c]"], admitted: ["xa", "éb"], rejected: ["a", "xd", "xab"]),
+        GlobCase(globs: ["[!a]x"], admitted: ["bx"], rejected: ["ax", "/x/ax"]),
+        GlobCase(globs: [""], admitted: ["a", "b/c"], rejected: []),
+        GlobCase(globs: ["\\*"], admitted: ["*"], rejected: ["a"]),
+        GlobCase(globs: ["{a,{b,c}d}"], admitted: ["a", "bd", "cd"], rejected: ["b", "ad"]),
     ]
 
-    @Test("globs admit what ripgrep's -g does", arguments: globCases)
+    @Test("globs select the same keys as ripgrep's -g", arguments: globCases)
     func globs(_ example: GlobCase) throws {
         let globs = try KeyGlobs(example.globs)
         for key in example.admitted { #expect(globs.admits(key.utf8), "\(example.globs) \(key)") }
-        for key in example.refused { #expect(!globs.admits(key.utf8), "\(example.globs) \(key)") }
+        for key in example.rejected { #expect(!globs.admits(key.utf8), "\(example.globs) \(key)") }
     }
 
-    @Test("what is no glob is refused", arguments: ["[a", "{a", "a}", "a\\", "[z-a]"])
+    @Test("a malformed glob is rejected", arguments: ["[a", "{a", "a}", "a\\", "[z-a]"])
     func badGlobs(_ text: String) {
         #expect(throws: PatternError.self) { try GlobPattern(text) }
     }
 
-    @Test("globs with many alternatives and stars are bounded")
+    @Test("globs with many alternatives or stars take bounded work")
     func hostileGlobs() throws {
         let many = String(repeating: "{a,b}", count: 20)
         #expect(throws: PatternError.self) { try GlobPattern(many) }
@@ -70,13 +71,13 @@ struct FilterTests {
         ("$.*.name", true), ("$.emoji == '😀'", true), ("$.level > 5", false), ("$..x[0]", false),
     ]
 
-    @Test("a JSON path leads to what it says", arguments: pathCases)
+    @Test("a JSON path selects and compares the expected values", arguments: pathCases)
     func jsonPaths(_ text: String, _ isFound: Bool) throws {
         let path = try JSONPath(text)
         #expect(path.matches(Self.document) == isFound, "\(text)")
     }
 
-    @Test("what is not one JSON text never matches")
+    @Test("a document that is not a single valid JSON text never matches")
     func notJSON() throws {
         let path = try JSONPath("$")
         let broken = [
@@ -92,13 +93,14 @@ struct FilterTests {
     }
 
     @Test(
-        "what is no path is refused", arguments: ["", "a", "$.", "$[", "$[x]", "$.a ==", "$.a = 1"])
+        "a malformed JSON path is rejected",
+        arguments: ["", "a", "$.", "$[", "$[x]", "$.a ==", "$.a = 1"])
     func badPaths(_ text: String) {
         #expect(throws: PatternError.self) { try JSONPath(text) }
     }
 
     @Test(
-        "paths joined by && must all lead to what they say",
+        "JSON paths joined by && must all match",
         arguments: [
             ("$.n > 3 && $.ok == true", true), ("$.n>3&&$.ok==false", false),
             ("$.level && $.none && $.missing", false), ("$.tags[*] == 'a' && $.tags[*]=='b'", true),
@@ -110,13 +112,13 @@ struct FilterTests {
     }
 
     @Test(
-        "what does not join paths is refused",
+        "a malformed conjunction of JSON paths is rejected",
         arguments: ["$ &&", "&& $", "$ & $", "$ $", "$.a == 1 $.b", "$.a == 1 || $.b", "$ && x"])
-    func badJoints(_ text: String) {
+    func badConjunctions(_ text: String) {
         #expect(throws: PatternError.self) { try JSONFilter(text) }
     }
 
-    @Test("no more than sixteen paths are joined")
+    @Test("a filter accepts at most 16 JSON paths")
     func manyPaths() throws {
         let paths = [String](repeating: "$", count: JSONFilter.maxPaths)
         _ = try JSONFilter(paths.joined(separator: "&&"))
@@ -125,15 +127,15 @@ struct FilterTests {
         }
     }
 
-    @Test("damaged JSON gives an answer and nothing else", arguments: 0..<4)
-    func damagedJSON(seed: Int) throws {
+    @Test("corrupt JSON neither matches nor crashes", arguments: 0..<4)
+    func corruptJSON(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
         let path = try JSONPath("$..name == 'x'")
         for _ in 0..<300 {
             var bytes = Array(Self.document.utf8)
             for _ in 0..<Int.random(in: 1...4, using: &random) {
-                let place = Int.random(in: 0..<bytes.count, using: &random)
-                bytes[place] = UInt8.random(in: 0...255, using: &random)
+                let offset = Int.random(in: 0..<bytes.count, using: &random)
+                bytes[offset] = UInt8.random(in: 0...255, using: &random)
             }
             bytes.removeLast(Int.random(in: 0..<bytes.count, using: &random))
             let isMatch = path.matches(bytes.span.bytes)
@@ -162,7 +164,7 @@ struct FilterTests {
         #expect(!admits("logs/a.json", .json, 99))
     }
 
-    @Test("a JSON path decides besides the pattern")
+    @Test("a document must match both the JSON path and the pattern")
     func pathAndPattern() throws {
         var query = GrepQuery("Ann")
         query.filter.jsonPath = "$.level == 'error'"

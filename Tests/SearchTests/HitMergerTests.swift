@@ -16,7 +16,7 @@ struct HitMergerTests {
         return keys
     }
 
-    @Test("nothing comes out while a source may bring something earlier")
+    @Test("the merger emits nothing while a source may still deliver an earlier key")
     func waits() {
         var merger = HitMerger(sources: 2)
         #expect(merger.drainedSources == [0, 1])
@@ -35,7 +35,7 @@ struct HitMergerTests {
         #expect(merger.next() == nil)
     }
 
-    @Test("of the copies of a key the highest version comes out, and once")
+    @Test("a duplicate key is emitted once, with its highest version")
     func duplicates() {
         var merger = HitMerger(sources: 3)
         merger.append([hit("a", version: 1), hit("b")], from: 0)
@@ -47,7 +47,7 @@ struct HitMergerTests {
         #expect(drain(&merger) == ["b"])
     }
 
-    @Test("what a source brings out of order is dropped")
+    @Test("hits that a source delivers out of order are dropped")
     func outOfOrder() {
         var merger = HitMerger(sources: 1)
         merger.append([hit("b"), hit("a"), hit("b"), hit("c")], from: 0)

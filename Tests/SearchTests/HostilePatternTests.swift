@@ -3,9 +3,10 @@ import Testing
 
 @testable import GrepvineSearch
 
-/// Patterns that ruin other engines. Bounds are on work that is counted, never on time.
+/// Tests patterns that are pathological for other regex engines. The bounds apply to counted work,
+/// never to elapsed time.
 struct HostilePatternTests {
-    static let refused: [String] = [
+    static let oversized: [String] = [
         "((a{0,100}){0,100}){0,100}",
         "(((x{0,100}){100}){100}){100}",
         "(((){1000}){1000}){1000}",
@@ -21,20 +22,20 @@ struct HostilePatternTests {
         (0..<340).map { "[\\w\\x{\(String(0x2200 + $0, radix: 16))}]" }.joined(),
     ]
 
-    @Test("what is too large is refused", arguments: refused.indices)
+    @Test("an oversized pattern is rejected", arguments: oversized.indices)
     func tooLarge(index: Int) {
-        #expect(throws: PatternError.self) { try LineMatcher(GrepQuery(Self.refused[index])) }
+        #expect(throws: PatternError.self) { try LineMatcher(GrepQuery(Self.oversized[index])) }
     }
 
     @Test(
-        "a property's set is made once, however often patterns name it",
+        "a Unicode property's set is built once and cached",
         arguments: ["Dia", "Diacritic", "Greek", "XIDS"])
-    func propertiesAreKept(name: String) throws {
-        func place() throws -> Int {
+    func propertiesAreCached(name: String) throws {
+        func address() throws -> Int {
             let set = try #require(UnicodeSets.named(name))
             return set.ranges.withUnsafeBufferPointer { Int(bitPattern: $0.baseAddress) }
         }
-        #expect(try place() == place())
+        #expect(try address() == address())
     }
 
     static let heavy: [String] = [
@@ -47,7 +48,7 @@ struct HostilePatternTests {
         (0..<800).map { "w\($0)" }.joined(separator: "|"),
     ]
 
-    @Test("work is linear in the text, whatever the pattern", arguments: heavy.indices)
+    @Test("matching work is linear in the text length for any pattern", arguments: heavy.indices)
     func linear(index: Int) throws {
         var random = SeededGenerator(seed: 5)
         let letters = Array("aaaabcdefghijklmnopqrstuvwxyz    =-\n".utf8)
@@ -62,14 +63,14 @@ struct HostilePatternTests {
         }
         let bytes = text.count * 2 + oneLine.count
         let work = matcher.work
-        // Elements of states made, and scalars simulated, are all that costs per byte.
+        // Building DFA states and simulating the NFA are the only per-byte costs.
         #expect(work.dfa.nfaSteps <= 1 << 23 + 64 * bytes, "\(work)")
         #expect(work.dfa.states * 64 <= max(2 * bytes, 2100 * 64), "\(work)")
         #expect(work.dfa.flushes <= LazyDFA.flushLimit)
         #expect(work.dfa.bytes + work.simulatedScalars <= 4 * bytes, "\(work)")
     }
 
-    @Test("a pattern with too many states is given up and its answers stay the same")
+    @Test("a pattern with too many DFA states falls back to the NFA with the same results")
     func fallback() throws {
         var random = SeededGenerator(seed: 9)
         let letters = Array("abcrst".utf8)
@@ -94,41 +95,42 @@ struct HostilePatternTests {
 
     struct LongLine: Sendable {
         var pattern: String
-        var piece: String
+        var fragment: String
         var matches: Int
     }
 
     static let longLines = [
-        LongLine(pattern: ".*z|a", piece: "a", matches: 150_000),
-        LongLine(pattern: "\\d+(,\\d+)*;|\\d+", piece: "12345,", matches: 25_000),
-        LongLine(pattern: "if.*zzz|new", piece: "if(new é)", matches: 15_000),
-        LongLine(pattern: "\\b.*\\bzzz|\\w+", piece: "ab cd ", matches: 50_000),
-        LongLine(pattern: "[a-q].{200}z|b", piece: "aab", matches: 50_000),
-        LongLine(pattern: "(a?){100}a{100}z|aab", piece: "aab", matches: 50_000),
+        LongLine(pattern: ".*z|a", fragment: "a", matches: 150_000),
+        LongLine(pattern: "\\d+(,\\d+)*;|\\d+", fragment: "12345,", matches: 25_000),
+        LongLine(pattern: "if.*zzz|new", fragment: "if(new é)", matches: 15_000),
+        LongLine(pattern: "\\b.*\\bzzz|\\w+", fragment: "ab cd ", matches: 50_000),
+        LongLine(pattern: "[a-q].{200}z|b", fragment: "aab", matches: 50_000),
+        LongLine(pattern: "(a?){100}a{100}z|aab", fragment: "aab", matches: 50_000),
     ]
 
-    @Test("no match of a long line is left out, and finding them is linear", arguments: longLines)
+    @Test("all matches of a long line are found in linear time", arguments: longLines)
     func matchesOfLongLines(_ line: LongLine) throws {
         let length = 150_000
         let text = Array(
-            Array(repeatElement(Array(line.piece.utf8), count: length).joined())[..<length])
+            Array(repeatElement(Array(line.fragment.utf8), count: length).joined())[..<length])
         var finder = MatchSpanFinder(
             try GlushkovNFA(try PatternParser.syntax(of: GrepQuery(line.pattern))))
-        var asked = 0
-        var pace = CancellationPoller()
-        pace.shouldStop = {
-            asked += 1
+        var polls = 0
+        var poller = CancellationPoller()
+        poller.shouldStop = {
+            polls += 1
             return false
         }
         let spans = text.withUnsafeBytes {
-            finder.spans(in: $0, from: 0, to: $0.count, &pace)
+            finder.spans(in: $0, from: 0, to: $0.count, &poller)
         }
         #expect(spans.count == line.matches)
-        #expect(asked * CancellationPoller.pollInterval <= 40 * text.count)
+        #expect(polls * CancellationPoller.pollInterval <= 40 * text.count)
     }
 
     @Test(
-        "a search stops in the midst of a document", arguments: ["counts", "lines", "matches"],
+        "a search can be cancelled in the middle of a document",
+        arguments: ["counts", "lines", "matches"],
         ["(x?y?z?){80}7|[a-q].{200}7", ".*z|a", "[a-q][^u-z]{13}x", "\\w+\\d"])
     func stops(output: String, pattern: String) throws {
         var random = SeededGenerator(seed: 3)
@@ -137,16 +139,16 @@ struct HostilePatternTests {
         var query = GrepQuery(pattern)
         query.output = output == "counts" ? .lineCounts : output == "lines" ? .lines : .matchCounts
         var matcher = try LineMatcher(query)
-        var asked = 0
+        var polls = 0
         matcher.shouldStop = {
-            asked += 1
-            return asked == 2
+            polls += 1
+            return polls == 2
         }
         _ = matcher.search(text.span.bytes, key: "k", version: .zero)
         let isStopped = matcher.isStopped
         #expect(isStopped)
-        #expect(asked == 2)
-        // What comes next is whole again.
+        #expect(polls == 2)
+        // The next search runs to completion.
         matcher.shouldStop = nil
         let small = Array("xyz7 a\n".utf8)
         #expect(
@@ -158,7 +160,7 @@ struct HostilePatternTests {
 }
 
 extension BitParallelNFA {
-    /// The numbers of matching lines.
+    /// Returns the numbers of the matching lines.
     mutating func lines(of document: [UInt8]) -> [Int] {
         document.withUnsafeBytes { bytes in
             var numbers: [Int] = []
@@ -166,8 +168,8 @@ extension BitParallelNFA {
             var number = 1
             while index < bytes.count {
                 let end = bytes.lineFeed(from: index, to: bytes.count)
-                var pace = CancellationPoller()
-                if matches(bytes, from: index, to: end, &pace) { numbers.append(number) }
+                var poller = CancellationPoller()
+                if matches(bytes, from: index, to: end, &poller) { numbers.append(number) }
                 index = end + 1
                 number += 1
             }
@@ -177,19 +179,19 @@ extension BitParallelNFA {
 }
 
 extension LazyDFA {
-    /// The numbers of matching lines; nil when it gave up.
+    /// Returns the numbers of the matching lines, or nil if the DFA gave up.
     mutating func lines(of document: [UInt8]) -> [Int]? {
         document.withUnsafeBytes { bytes in
             var numbers: [Int] = []
             var index = 0
             while index < bytes.count {
-                var pace = CancellationPoller()
-                switch firstMatch(in: bytes, from: index, to: bytes.count, &pace) {
+                var poller = CancellationPoller()
+                switch firstMatch(in: bytes, from: index, to: bytes.count, &poller) {
                 case .none: return numbers
                 case .gaveUp: return nil
-                case .match(let place):
-                    numbers.append(bytes.lineFeeds(from: 0, to: place) + 1)
-                    index = bytes.lineFeed(from: place, to: bytes.count) + 1
+                case .match(let offset):
+                    numbers.append(bytes.lineFeeds(from: 0, to: offset) + 1)
+                    index = bytes.lineFeed(from: offset, to: bytes.count) + 1
                 }
             }
             return numbers
@@ -199,7 +201,7 @@ extension LazyDFA {
 
 extension MatchSpanFinder {
     mutating func spans(in line: [UInt8]) -> [Range<Int>] {
-        var pace = CancellationPoller()
-        return line.withUnsafeBytes { spans(in: $0, from: 0, to: $0.count, &pace) }
+        var poller = CancellationPoller()
+        return line.withUnsafeBytes { spans(in: $0, from: 0, to: $0.count, &poller) }
     }
 }

@@ -31,7 +31,7 @@ struct LineMatcherTests {
         #expect(hit?.key == "numbers")
     }
 
-    @Test("context comes once, in order, and marked as context")
+    @Test("context lines are reported once, in order and marked as context")
     func context() throws {
         let hit = try search("two|five") {
             $0.contextBefore = 1
@@ -50,18 +50,18 @@ struct LineMatcherTests {
         #expect(wide?.lines.allSatisfy { $0.isMatch || $0.matches.isEmpty } == true)
     }
 
-    @Test("the lines that do not match, with the others as context")
+    @Test("an inverted search reports non-matching lines, with matching lines as context")
     func inverted() throws {
         #expect(shape(try search("e", "v")) == ["+2@4 two", "+4@14 four", "+6@24 six"])
         let hit = try search("o", "v") { $0.contextAfter = 1 }
         #expect(hit?.lines.map(\.number) == [3, 4, 5, 6, 7])
         #expect(hit?.lines.filter(\.isMatch).allSatisfy(\.matches.isEmpty) == true)
-        // What surrounds them matches, and says where.
+        // The context lines match the pattern and carry their match ranges.
         #expect(hit?.lines.first { !$0.isMatch }?.matches == [1..<2])
         #expect(try search(".", "v") == nil)
     }
 
-    @Test("limits end the search of a document, and context still follows the last hit")
+    @Test("a limit ends the search of a document after the last hit's context")
     func limits() throws {
         let hit = try search("e") {
             $0.limitPerDocument = 2
@@ -79,7 +79,7 @@ struct LineMatcherTests {
         #expect(try search("e") { $0.limitPerDocument = 0 } == nil)
     }
 
-    @Test("counts and keys carry no lines")
+    @Test("count and key output modes return no lines")
     func counts() throws {
         let counted = try search("e") { $0.output = .lineCounts }
         #expect(counted?.matchingLines == 4)
@@ -94,34 +94,34 @@ struct LineMatcherTests {
         #expect(try search("x{2}") { $0.output = .keys } == nil)
     }
 
-    struct Edge: Sendable {
+    struct BoundaryCase: Sendable {
         var pattern: String
         var text: String
         var lines: [Int]
     }
 
-    static let edges = [
-        Edge(pattern: "", text: "", lines: []),
-        Edge(pattern: "", text: "\n", lines: [1]),
-        Edge(pattern: "^$", text: "a\n", lines: []),
-        Edge(pattern: "^$", text: "a\n\n", lines: [2]),
-        Edge(pattern: "^$", text: "\n\na", lines: [1, 2]),
-        Edge(pattern: "$^", text: "a\n\nb", lines: [2]),
-        Edge(pattern: ";$", text: "a;\nb;", lines: [1, 2]),
-        Edge(pattern: "\\s$", text: "a\r\nb\n", lines: [1]),
-        Edge(pattern: "a\\sb", text: "a\nb\na b", lines: [3]),
-        Edge(pattern: "[^x]b", text: "a\nb\n", lines: []),
-        Edge(pattern: "\\D$", text: "1\n2x\n", lines: [2]),
+    static let boundaryCases = [
+        BoundaryCase(pattern: "", text: "", lines: []),
+        BoundaryCase(pattern: "", text: "\n", lines: [1]),
+        BoundaryCase(pattern: "^$", text: "a\n", lines: []),
+        BoundaryCase(pattern: "^$", text: "a\n\n", lines: [2]),
+        BoundaryCase(pattern: "^$", text: "\n\na", lines: [1, 2]),
+        BoundaryCase(pattern: "$^", text: "a\n\nb", lines: [2]),
+        BoundaryCase(pattern: ";$", text: "a;\nb;", lines: [1, 2]),
+        BoundaryCase(pattern: "\\s$", text: "a\r\nb\n", lines: [1]),
+        BoundaryCase(pattern: "a\\sb", text: "a\nb\na b", lines: [3]),
+        BoundaryCase(pattern: "[^x]b", text: "a\nb\n", lines: []),
+        BoundaryCase(pattern: "\\D$", text: "1\n2x\n", lines: [2]),
     ]
 
-    @Test("lines begin and end where ripgrep's do", arguments: edges)
-    func lineEdges(_ edge: Edge) throws {
-        let found = try GrepQuery(edge.pattern).found(in: Array(edge.text.utf8))
-        #expect(found.map(\.number) == edge.lines)
+    @Test("line boundaries are the same as ripgrep's", arguments: boundaryCases)
+    func lineBoundaries(_ example: BoundaryCase) throws {
+        let found = try GrepQuery(example.pattern).found(in: Array(example.text.utf8))
+        #expect(found.map(\.number) == example.lines)
     }
 
-    @Test("bytes that are not UTF-8 match no class and hide nothing else on their line")
-    func brokenBytes() throws {
+    @Test("invalid UTF-8 matches no class and does not hide other matches on its line")
+    func invalidUTF8() throws {
         let text: [UInt8] = [0xff, 0x61, 0xfe, 0x62, 0x0a, 0xe2, 0x82, 0x0a, 0x63, 0xc3]
         #expect(try GrepQuery("a").found(in: text) == [FoundLine(number: 1, matches: [1..<2])])
         #expect(try GrepQuery("a.b").found(in: text).isEmpty)
@@ -129,8 +129,8 @@ struct LineMatcherTests {
         #expect(try GrepQuery("^.").found(in: text).map(\.number) == [3])
     }
 
-    @Test("a literal is found at every place of documents of every length near a block's")
-    func everyPlace() throws {
+    @Test("a literal is found at every offset for lengths around the SIMD block size")
+    func everyOffset() throws {
         for (pattern, options, text) in [
             ("needle", "F", "needle"), ("needle", "Fi", "NeEdLe"), ("q", "F", "q"),
             ("needle|thread", "", "thread"),
@@ -138,34 +138,34 @@ struct LineMatcherTests {
         ] {
             var matcher = try LineMatcher(GrepQuery(pattern, options: options))
             for length in [6, 15, 16, 17, 63, 70, 85, 130] {
-                for place in 0...(length - text.utf8.count) where length >= text.utf8.count {
+                for offset in 0...(length - text.utf8.count) where length >= text.utf8.count {
                     var line = [UInt8](repeating: 46, count: length)
-                    line.replaceSubrange(place..<place + text.utf8.count, with: text.utf8)
-                    if pattern.hasSuffix("$") { line.insert(10, at: place + text.utf8.count) }
+                    line.replaceSubrange(offset..<offset + text.utf8.count, with: text.utf8)
+                    if pattern.hasSuffix("$") { line.insert(10, at: offset + text.utf8.count) }
                     #expect(
                         matcher.hasMatch(in: line.span.bytes) == true,
-                        "\(pattern) \(length) \(place)")
-                    line[place] = 46
+                        "\(pattern) \(length) \(offset)")
+                    line[offset] = 46
                     #expect(
                         matcher.hasMatch(in: line.span.bytes) == false,
-                        "\(pattern) \(length) \(place)")
+                        "\(pattern) \(length) \(offset)")
                 }
             }
         }
     }
 
-    @Test("a match in any part of a long document is found by the lanes")
+    @Test("the parallel DFA lanes find a match in any part of a long document")
     func lanes() throws {
         var matcher = try LineMatcher(GrepQuery("[a-z]{3}[0-9]{2}[a-z]"))
         for size in [1023, 1024, 1030, 4001] {
             var text = [UInt8](repeating: 45, count: size)
             for index in stride(from: 30, to: size, by: 31) { text[index] = 10 }
             #expect(matcher.hasMatch(in: text.span.bytes) == false)
-            for place in stride(from: 0, to: size - 31, by: 31) {
+            for offset in stride(from: 0, to: size - 31, by: 31) {
                 var copy = text
-                copy.replaceSubrange(place..<place + 6, with: Array("abc12d".utf8))
-                #expect(matcher.hasMatch(in: copy.span.bytes) == true, "\(size) \(place)")
-                #expect(matcher.found(in: copy).map(\.number) == [place / 31 + 1])
+                copy.replaceSubrange(offset..<offset + 6, with: Array("abc12d".utf8))
+                #expect(matcher.hasMatch(in: copy.span.bytes) == true, "\(size) \(offset)")
+                #expect(matcher.found(in: copy).map(\.number) == [offset / 31 + 1])
             }
         }
     }

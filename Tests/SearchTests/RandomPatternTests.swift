@@ -3,9 +3,10 @@ import Testing
 
 @testable import GrepvineSearch
 
-/// Patterns from a grammar on documents from an alphabet that both make collisions likely.
+/// Tests random patterns on random documents. Both use a small alphabet, so that matches are
+/// likely.
 struct RandomPatternTests {
-    @Test("automaton, simulation, prefilter and lanes agree on random patterns", arguments: 0..<8)
+    @Test("the DFA, NFA simulation, prefilter and lanes agree on random patterns", arguments: 0..<8)
     func enginesAgree(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 7919 &+ 1)
         for _ in 0..<30 {
@@ -20,13 +21,13 @@ struct RandomPatternTests {
         let query = GrepQuery(pattern)
         let automaton = try GlushkovNFA(try PatternParser.syntax(of: query))
         var simulation = BitParallelNFA(automaton)
-        var states = try LazyDFA(automaton)
+        var dfa = try LazyDFA(automaton)
         var matcher = try LineMatcher(query)
         for document in documents {
             let expected = simulation.lines(of: document)
             let text = String(decoding: document.prefix(300), as: UTF8.self)
             if !automaton.matchesEveryLine {
-                #expect(states.lines(of: document) == expected, "/\(pattern)/ on \(text)")
+                #expect(dfa.lines(of: document) == expected, "/\(pattern)/ on \(text)")
             }
             #expect(
                 matcher.found(in: document).map(\.number) == expected, "/\(pattern)/ on \(text)")
@@ -34,24 +35,24 @@ struct RandomPatternTests {
         }
     }
 
-    @Test("matches are those that a backtracking engine would find", arguments: 0..<8)
+    @Test("match ranges equal those of a backtracking engine", arguments: 0..<8)
     func matchesAgree(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 613 &+ 5)
         for _ in 0..<25 {
             let pattern = RandomPattern.make(&random)
             let automaton = try GlushkovNFA(try PatternParser.syntax(of: GrepQuery(pattern)))
             var finder = MatchSpanFinder(automaton)
-            var plain = PlainSpans(automaton)
+            var reference = BacktrackingMatcher(automaton)
             let document = RandomPattern.document(&random, length: 400)
             for line in document.split(separator: 10).map(Array.init) {
-                let expected = plain.spans(in: line)
+                let expected = reference.spans(in: line)
                 #expect(finder.spans(in: line) == expected, "/\(pattern)/ on \(line)")
             }
         }
     }
 
     @Test(
-        "random patterns find ripgrep's lines and matches",
+        "random patterns match the same lines as in ripgrep",
         .enabled(if: RipgrepOracle.isInstalled, "ripgrep is not installed"), arguments: 0..<4)
     func ripgrepAgrees(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 104_729 &+ 3)

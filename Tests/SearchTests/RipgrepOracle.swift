@@ -24,7 +24,7 @@ final class RipgrepOracle {
 
     deinit { try? FileManager.default.removeItem(at: folder) }
 
-    /// The matching lines of each document; nil when ripgrep refuses the pattern.
+    /// Returns the matching lines of each document, or nil if ripgrep rejects the pattern.
     func found(_ pattern: String, options: String) throws -> [[FoundLine]]? {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: Self.path ?? "rg")

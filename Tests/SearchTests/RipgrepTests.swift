@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineSearch
 
-/// ripgrep is the oracle. Where it is not installed these tests are skipped and say so.
+/// Compares search results with ripgrep's. The tests are skipped if ripgrep is not installed.
 @Suite(.enabled(if: RipgrepOracle.isInstalled, "ripgrep is not installed"))
 struct RipgrepTests {
     static let patterns = [
@@ -32,7 +32,8 @@ struct RipgrepTests {
     ]
 
     @Test(
-        "lines and matches are ripgrep's", arguments: ["", "i", "w", "v", "iw"])
+        "regexes find the same lines and matches as in ripgrep",
+        arguments: ["", "i", "w", "v", "iw"])
     func patternsAgree(options: String) throws {
         let oracle = try RipgrepOracle(Corpus.documents)
         for pattern in Self.patterns {
@@ -42,7 +43,9 @@ struct RipgrepTests {
         }
     }
 
-    @Test("literals are ripgrep's", arguments: ["F", "Fi", "Fw", "Fiw", "Fv"])
+    @Test(
+        "literals find the same lines and matches as in ripgrep",
+        arguments: ["F", "Fi", "Fw", "Fiw", "Fv"])
     func literalsAgree(options: String) throws {
         let oracle = try RipgrepOracle(Corpus.documents)
         let literals = [
@@ -54,9 +57,9 @@ struct RipgrepTests {
         }
     }
 
-    /// Lines must be equal. Matches within them as well, save where ripgrep 13 is known to differ
-    /// from its own later versions: `-w` (it takes the character before the match first), empty
-    /// matches at the end of a document, and `\A`, which holds for its lines but not for their
+    /// Expects the same lines and match ranges as ripgrep's. Ranges are not compared where ripgrep
+    /// 13 differs from its later versions: `-w` (it consumes the character before the match first),
+    /// empty matches at the end of a document, and `\A`, which it applies to lines but not to their
     /// matches.
     private func expectSame(
         _ query: GrepQuery, _ expected: [[FoundLine]], _ options: String

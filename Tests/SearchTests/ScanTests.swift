@@ -3,40 +3,40 @@ import Testing
 
 @testable import GrepvineSearch
 
-/// The scans in front of the automaton, and the automaton on large documents.
+/// Tests the prefilters that run before the automaton, and the automaton on large documents.
 struct ScanTests {
     @Test(
-        "a pattern without a literal is looked for by the kinds of its bytes",
+        "a pattern without a literal is prefiltered by a sequence of byte classes",
         arguments: [
             ("[0-9]{3}-[0-9]{4}", true), ("\\b[A-Z]{2}[0-9]{2}[a-f]", true), ("x[0-9]é", true),
             ("[0-9]+[.][0-9]+", true), ("[a-z]+", false), ("\\w+\\d", false), ("a|[0-9]{9}", false),
             (".*", false), ("[0-9]*-", false),
         ])
-    func windows(_ pattern: String, _ hasScanner: Bool) throws {
+    func byteSequences(_ pattern: String, _ hasScanner: Bool) throws {
         let syntax = try PatternParser.syntax(of: GrepQuery(pattern))
         #expect((ByteSequenceScanner(RequiredByteSequence(syntax).best) != nil) == hasScanner)
     }
 
-    @Test("a window is found at every place of texts of every length near a block's")
-    func everyPlace() throws {
+    @Test("a byte sequence is found at every offset for lengths around the SIMD block size")
+    func everyOffset() throws {
         let syntax = try PatternParser.syntax(of: GrepQuery("[0-9]{3}-[0-9]{4}"))
         let scanner = try #require(ByteSequenceScanner(RequiredByteSequence(syntax).best))
         let wanted = Array("555-0199".utf8)
         for length in [8, 9, 15, 16, 17, 31, 32, 33, 47, 48, 64, 100] {
-            for place in 0...length - wanted.count {
+            for offset in 0...length - wanted.count {
                 var text = [UInt8](repeating: 46, count: length)
-                text.replaceSubrange(place..<place + wanted.count, with: wanted)
+                text.replaceSubrange(offset..<offset + wanted.count, with: wanted)
                 text.withUnsafeBytes { bytes in
-                    #expect(scanner.first(in: bytes, from: 0, to: length) == place)
-                    #expect(scanner.first(in: bytes, from: place, to: length) == place)
-                    let next = scanner.first(in: bytes, from: place + 1, to: length)
-                    #expect(next.map { $0 > place } ?? true)
+                    #expect(scanner.first(in: bytes, from: 0, to: length) == offset)
+                    #expect(scanner.first(in: bytes, from: offset, to: length) == offset)
+                    let next = scanner.first(in: bytes, from: offset + 1, to: length)
+                    #expect(next.map { $0 > offset } ?? true)
                 }
             }
         }
     }
 
-    @Test("a set of bytes in two ranges holds all that it stands for, and little else")
+    @Test("a two-range byte set covers its bytes with as few extra bytes as possible")
     func covering() throws {
         var random = SeededGenerator(seed: 4)
         for _ in 0..<200 {
@@ -44,7 +44,7 @@ struct ScanTests {
             let bytes = (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &random) }
             let set = try #require(ByteSet(covering: bytes))
             #expect(bytes.allSatisfy(set.contains))
-            // No gap is wider than the one that was left out.
+            // The set excludes the widest gap and includes all others.
             let sorted = Set(bytes).sorted()
             let gaps = zip(sorted, sorted.dropFirst()).map { Int($1) - Int($0) - 1 }
             let held = (0...255).count { set.contains(UInt8($0)) }
@@ -55,28 +55,28 @@ struct ScanTests {
     }
 
     @Test(
-        "letters of any script and branches of equal length have windows, which lose no match",
+        "byte sequences of non-ASCII letters and equal-length branches miss no match",
         arguments: [
             ("(?i)привет", "ПрИвЕт"), ("[а-я]{3}-[0-9]{4}", "где-0199"),
             ("(E0|F1)[0-9]{3}7", "F10127"),
             ("(?i)straße!", "STRAßE!"), ("x[αβγ]y[aeiou]z9", "xβyez9"),
         ])
-    func wideWindows(_ pattern: String, _ match: String) throws {
+    func wideByteSequences(_ pattern: String, _ match: String) throws {
         let syntax = try PatternParser.syntax(of: GrepQuery(pattern))
         let scanner = try #require(ByteSequenceScanner(RequiredByteSequence(syntax).best))
         let bytes = Array(match.utf8)
-        for place in 0...50 {
+        for offset in 0...50 {
             var text = [UInt8](repeating: 46, count: 80)
-            text.replaceSubrange(place..<place + bytes.count, with: bytes)
+            text.replaceSubrange(offset..<offset + bytes.count, with: bytes)
             text.withUnsafeBytes { text in
                 let found = scanner.first(in: text, from: 0, to: text.count) ?? -1
-                #expect(found >= place && found < place + bytes.count)
+                #expect(found >= offset && found < offset + bytes.count)
             }
         }
     }
 
     @Test(
-        "large documents give the lines that each line alone would",
+        "a large document gives the same result as matching line by line",
         arguments: [
             "[a-z]{3}[0-9]{2}[a-z]", "foo|bar|baz|quux|corge", "\\w+ing\\b", "^[A-Z]", "[0-9]$",
             "e", "", "^$", "(a|b)*c.d", "[0-9]{3}-[0-9]{4}", "[a-q][^u-z]{13}x",
@@ -119,7 +119,7 @@ struct ScanTests {
         }
     }
 
-    @Test("a flush of the cache in the midst of the lanes loses nothing")
+    @Test("flushing the DFA cache during a multi-lane scan loses no match")
     func flushes() throws {
         var random = SeededGenerator(seed: 4)
         let letters = Array("abcdefgh \n".utf8)
@@ -132,7 +132,7 @@ struct ScanTests {
         #expect(!found.isEmpty)
     }
 
-    @Test("scripts, categories and properties of Unicode have their names")
+    @Test("Unicode scripts, categories and properties are found by name")
     func unicodeNames() throws {
         let sets: [(String, Unicode.Scalar, Bool)] = [
             ("Greek", "λ", true), ("Grek", "λ", true), ("script=Han", "漢", true),
@@ -150,8 +150,8 @@ struct ScanTests {
         #expect(UnicodeSets.named("sc=Lu") == nil)
     }
 
-    @Test("the NUL byte is noticed where ripgrep's reads notice it")
-    func binaryWindows() {
+    @Test("a NUL byte cuts off the search at the same read boundary as in ripgrep")
+    func binaryCutoff() {
         let line = Array("0123456789abcde\n".utf8)
         var text = Array(repeatElement(line, count: 10_000).joined())
         for (offset, start) in [

@@ -20,7 +20,7 @@ struct LogLineTests {
         ])
     private let time = WallTime(milliseconds: 1_767_323_045_678)
 
-    @Test("text is for people: aligned, quoted only where it must be")
+    @Test("the text format is aligned and quotes values only where necessary")
     func text() {
         #expect(
             String(decoding: LogLine.text(event, node: "n1", at: time), as: UTF8.self)
@@ -37,7 +37,7 @@ struct LogLineTests {
                 + #""after":1.500,"note":"a\"b\n"}"#)
     }
 
-    @Test("a long JSON line loses its last fields, says so, and stays an object")
+    @Test("an oversized JSON line drops its last fields, is marked truncated and stays valid")
     func truncation() {
         let line = LogLine.json(event, node: "n1", at: time, limit: 130)
         let text = String(decoding: line, as: UTF8.self)
@@ -57,7 +57,7 @@ struct LogLineTests {
         #expect(WallTime(milliseconds: milliseconds).rfc3339 == text)
     }
 
-    @Test("a reader that does not keep up loses lines, never blocks the writer, and is told")
+    @Test("a slow reader never blocks the writer, and dropped lines are counted in the log")
     func slowReader() throws {
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)
@@ -75,7 +75,7 @@ struct LogLineTests {
         #expect(text.contains(#""event":"log-lines-dropped","count":\#(attempts - kept)}"#))
     }
 
-    @Test("events below the minimum are not written")
+    @Test("events below the minimum level are not written")
     func minimum() throws {
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)

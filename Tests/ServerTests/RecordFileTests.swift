@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineServer
 
-@Suite("Files of records are as docs/storage.md has them")
+@Suite("Record files match docs/storage.md")
 struct RecordFileTests {
     private static func withDirectory(_ body: (String) throws -> Void) throws {
         let url = FileManager.default.temporaryDirectory
@@ -25,15 +25,15 @@ struct RecordFileTests {
         bytes.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
     }
 
-    /// What the first version writes, and every later one must read.
-    private static let head =
+    /// The bytes of the first format version, which every later version must be able to read.
+    private static let header =
         "4752565245435332" + "0100000000000000" + String(repeating: "0", count: 32)
         + "c00f000000000000"
     private static let stored =
         "05000000" + "0807060504030201" + "0900000000000000" + "0800" + "1a0b" + "01"
         + "6772656574696e67" + "00409452a3030000" + "68656c6c6f" + "0a" + "0000000000"
 
-    @Test("a record and the head of its file lie where the tables say")
+    @Test("the file header and a record have the documented layout")
     func layout() throws {
         try Self.withDirectory { directory in
             var writer = try BackupWriter(directory + "/new")
@@ -42,7 +42,7 @@ struct RecordFileTests {
             let path = directory + "/new/records/0000000001.records"
             let bytes = try Data(contentsOf: URL(fileURLWithPath: path))
             #expect(bytes.count == 16384 + 4096)
-            #expect(Self.hex(bytes[..<40]) == Self.head)
+            #expect(Self.hex(bytes[..<40]) == Self.header)
             #expect(Self.hex(bytes[(16384 + 4)..<(16384 + 56)]) == Self.stored)
             let file = try #require(try RecordFile(path, isCold: true))
             let records = file.records
@@ -56,25 +56,25 @@ struct RecordFileTests {
         }
     }
 
-    @Test("a file that was cut short or changed anywhere ends no process")
+    @Test("a truncated or corrupt file never crashes the reader or yields a wrong record")
     func damage() throws {
         try Self.withDirectory { directory in
             var writer = try BackupWriter(directory + "/new")
             for _ in 0..<20 { try writer.add(Self.record) }
             _ = try writer.finish(began: WallTime(milliseconds: 12), missing: 0)
             let path = directory + "/new/records/0000000001.records"
-            let whole = try Data(contentsOf: URL(fileURLWithPath: path))
-            var dice = SeededGenerator(seed: 4)
+            let original = try Data(contentsOf: URL(fileURLWithPath: path))
+            var random = SeededGenerator(seed: 4)
             for round in 0..<300 {
-                var bytes = whole
+                var bytes = original
                 for _ in 0..<3 {
-                    let isHead = Int.random(in: 0..<4, using: &dice) == 0
-                    let place = isHead ? 0..<44 : 16384..<17600
-                    bytes[Int.random(in: place, using: &dice)] ^= UInt8.random(
-                        in: 1...255, using: &dice)
+                    let isHeader = Int.random(in: 0..<4, using: &random) == 0
+                    let range = isHeader ? 0..<44 : 16384..<17600
+                    bytes[Int.random(in: range, using: &random)] ^= UInt8.random(
+                        in: 1...255, using: &random)
                 }
                 if round % 3 == 0 {
-                    bytes = bytes.prefix(Int.random(in: 0..<bytes.count, using: &dice))
+                    bytes = bytes.prefix(Int.random(in: 0..<bytes.count, using: &random))
                 }
                 try bytes.write(to: URL(fileURLWithPath: path))
                 let file = try? RecordFile(
@@ -85,7 +85,7 @@ struct RecordFileTests {
         }
     }
 
-    @Test("only a whole manifest is one")
+    @Test("a truncated or corrupt manifest is rejected")
     func manifest() {
         let manifest = BackupManifest(
             began: WallTime(milliseconds: 99), keys: 5, bytes: 6, files: 7, missing: 0)

@@ -5,7 +5,7 @@ import Testing
 @testable import GrepvineEngine
 @testable import GrepvineServer
 
-@Suite("What a node remembers between starts")
+@Suite("The node state file")
 struct StateFileTests {
     private static let state: PersistentState = {
         let members = (UInt64(1)...3).map { number in
@@ -21,7 +21,7 @@ struct StateFileTests {
     }()
 
     @Test(
-        "comes back as it was written, with and without a topology", arguments: FsyncPolicy.allCases
+        "the state round-trips with and without a topology", arguments: FsyncPolicy.allCases
     )
     func roundTrip(_ fsync: FsyncPolicy) throws {
         try Self.withDirectory { directory in
@@ -34,7 +34,7 @@ struct StateFileTests {
         }
     }
 
-    @Test("belongs to one owner at a time")
+    @Test("the data directory is locked by one owner at a time")
     func locked() throws {
         try Self.withDirectory { directory in
             var first: StateFile? = try StateFile(directory: directory, fsync: .off)
@@ -48,7 +48,7 @@ struct StateFileTests {
         }
     }
 
-    @Test("what was half written before a crash is not read")
+    @Test("a partial write left by a crash is ignored")
     func halfWritten() throws {
         try Self.withDirectory { directory in
             let file = try StateFile(directory: directory, fsync: .batch)
@@ -58,16 +58,16 @@ struct StateFileTests {
         }
     }
 
-    @Test("a file that is there and not whole is an error, never a new identity (V2)")
-    func damaged() throws {
+    @Test("a corrupt state file is an error and never yields a new identity (V2)")
+    func corrupt() throws {
         let small = PersistentState(id: NodeID(high: 1, low: 2), bootEpoch: 3)
         let bytes = StateFile.encode(small)
         for end in bytes.indices { #expect(StateFile.decode(Array(bytes[..<end])) == nil) }
         for index in bytes.indices {
             for bit in 0..<8 {
-                var damaged = bytes
-                damaged[index] ^= 1 << bit
-                #expect(StateFile.decode(damaged) == nil, "byte \(index), bit \(bit)")
+                var corrupt = bytes
+                corrupt[index] ^= 1 << bit
+                #expect(StateFile.decode(corrupt) == nil, "byte \(index), bit \(bit)")
             }
         }
         #expect(StateFile.decode(bytes + [0]) == nil)
@@ -81,7 +81,7 @@ struct StateFileTests {
         }
     }
 
-    @Test("ids without a directory follow from cluster and name, ids with one are new (S1)")
+    @Test("a derived node ID depends on cluster and name, and a random ID is unique (S1)")
     func ids() {
         let id = NodeID.derived(cluster: "c", name: "n")
         #expect(id == NodeID.derived(cluster: "c", name: "n"))

@@ -2,16 +2,16 @@ import Foundation
 import GrepvineSimulation
 import Testing
 
-@Suite("A seed is all that a run depends on")
+@Suite("Determinism of the simulator")
 struct DeterminismTests {
-    @Test("two runs in one process have the same trace, and another seed has another")
+    @Test("the same seed gives the same trace, and a different seed a different one")
     func sameProcess() {
         let first = Simulation.run(seed: 5)
         #expect(first.traceHash == Simulation.run(seed: 5).traceHash)
         #expect(first.traceHash != Simulation.run(seed: 6).traceHash)
     }
 
-    @Test("reading along changes nothing")
+    @Test("recording the trace does not change the run")
     func tracingIsNeutral() {
         var options = SimulationOptions()
         options.keepsTrace = true
@@ -20,14 +20,14 @@ struct DeterminismTests {
         #expect(traced.traceHash == Simulation.run(seed: 7).traceHash)
     }
 
-    @Test("two processes have the same trace", arguments: [8, 9, 11])
+    @Test("the same seed gives the same trace in two processes", arguments: [8, 9, 11])
     func twoProcesses(_ seed: Int) throws {
         let first = try Self.output(of: seed)
         #expect(first.contains("trace "))
         #expect(first == (try Self.output(of: seed)))
     }
 
-    /// What the tool says about a seed, without how long it took.
+    /// Returns the output of `grepvine-sim` for a seed, without the timing line.
     private static func output(of seed: Int) throws -> String {
         let process = Process()
         let pipe = Pipe()
@@ -42,7 +42,7 @@ struct DeterminismTests {
         return lines.filter { !$0.contains(" seeds in ") }.joined(separator: "\n")
     }
 
-    /// Beside the tests, where the package builds it.
+    /// The `grepvine-sim` binary, which is built next to the test executable.
     private static let tool = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
         .deletingLastPathComponent().appendingPathComponent("grepvine-sim")
 }

@@ -3,15 +3,15 @@ import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("The queue of events")
+@Suite("The simulator's event queue")
 struct EventQueueTests {
-    @Test("gives events by time, and equal times in the order of scheduling")
+    @Test("events are ordered by time, and ties by insertion order")
     func order() {
-        var dice = SeededGenerator(seed: 3)
+        var random = SeededGenerator(seed: 3)
         var queue = EventQueue<Int>()
         var expected: [(time: Int64, event: Int)] = []
         for event in 0..<2000 {
-            let time = Int64.random(in: 0..<50, using: &dice)
+            let time = Int64.random(in: 0..<50, using: &random)
             queue.add(event, at: time)
             expected.append((time, event))
         }

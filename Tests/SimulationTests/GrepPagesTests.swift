@@ -3,76 +3,81 @@ import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Pages of a grep while nodes fail and return")
+@Suite("Grep pagination while nodes fail and restart")
 struct GrepPagesTests {
-    private static func documents(_ dice: inout SeededGenerator) -> [(String, [UInt8])] {
-        let words = ["needle", "hay", "stack", "barn", ""]
+    private static func documents(_ random: inout SeededGenerator) -> [(String, [UInt8])] {
+        let vocabulary = ["needle", "hay", "stack", "barn", ""]
         return (0..<60).map { number in
-            let lines = (0..<Int.random(in: 1..<14, using: &dice)).map { _ in
-                "\(words[Int.random(in: 0..<5, using: &dice)]) \(number)"
+            let lines = (0..<Int.random(in: 1..<14, using: &random)).map { _ in
+                "\(vocabulary[Int.random(in: 0..<5, using: &random)]) \(number)"
             }
             return ("doc/\(number)", Array(lines.joined(separator: "\n").utf8))
         }
     }
 
-    private static func query(_ dice: inout SeededGenerator) -> GrepQuery {
+    private static func query(_ random: inout SeededGenerator) -> GrepQuery {
         var query = GrepQuery(
-            ["needle", "hay|stack", "n", "[0-9]$", "barn 1"].randomElement(using: &dice)!)
-        query.output = [.lines, .lines, .lineCounts, .keys].randomElement(using: &dice)!
-        if Bool.random(using: &dice) { (query.contextBefore, query.contextAfter) = (1, 2) }
-        if Int.random(in: 0..<4, using: &dice) == 0 { query.limitPerDocument = 3 }
-        query.options.inverted = Int.random(in: 0..<4, using: &dice) == 0
+            ["needle", "hay|stack", "n", "[0-9]$", "barn 1"].randomElement(using: &random)!)
+        query.output = [.lines, .lines, .lineCounts, .keys].randomElement(using: &random)!
+        if Bool.random(using: &random) { (query.contextBefore, query.contextAfter) = (1, 2) }
+        if Int.random(in: 0..<4, using: &random) == 0 { query.limitPerDocument = 3 }
+        query.options.inverted = Int.random(in: 0..<4, using: &random) == 0
         return query
     }
 
-    @Test("joined they are the one long answer (G1)", arguments: 1...2 as ClosedRange<UInt64>)
+    @Test(
+        "the concatenated pages equal the unpaginated result (G1)",
+        arguments: 1...2 as ClosedRange<UInt64>)
     func joined(seed: UInt64) throws {
-        var dice = SeededGenerator(seed: seed)
-        let cluster = try SimulatedDocuments(seed: seed, Self.documents(&dice))
+        var random = SeededGenerator(seed: seed)
+        let cluster = try SimulatedGrepCluster(seed: seed, Self.documents(&random))
         var pages = 0
         for _ in 0..<3 {
-            var query = Self.query(&dice)
+            var query = Self.query(&random)
             for index in 0..<3 where !cluster.isUp(index) { cluster.restart(index) }
-            let whole = try #require(try wholePage(query, cluster, &dice))
+            let unpaged = try #require(try completePage(query, cluster, &random))
             var hits: [DocumentHit] = []
             repeat {
-                if Int.random(in: 0..<4, using: &dice) == 0 { disturb(cluster, &dice) }
-                query.limit = Int.random(in: 1..<20, using: &dice)
-                let page = try #require(try wholePage(query, cluster, &dice))
+                if Int.random(in: 0..<4, using: &random) == 0 {
+                    killOrRestartNode(cluster, &random)
+                }
+                query.limit = Int.random(in: 1..<20, using: &random)
+                let page = try #require(try completePage(query, cluster, &random))
                 hits += page.hits
                 query.cursor = page.cursor
                 pages += 1
             } while query.cursor != nil && pages < 2000
-            #expect(JoinedHits(hits) == JoinedHits(whole.hits), "\(query)")
+            #expect(JoinedHits(hits) == JoinedHits(unpaged.hits), "\(query)")
         }
         #expect(pages > 6)
     }
 
-    /// One node goes or one comes back; two are always there.
-    private func disturb(_ cluster: SimulatedDocuments, _ dice: inout SeededGenerator) {
+    /// Restarts the node that is down, or else kills one, so that at least two stay up.
+    private func killOrRestartNode(_ cluster: SimulatedGrepCluster, _ random: inout SeededGenerator)
+    {
         if let index = (0..<3).first(where: { !cluster.isUp($0) }) {
             cluster.restart(index)
         } else {
-            cluster.kill(Int.random(in: 0..<3, using: &dice))
+            cluster.kill(Int.random(in: 0..<3, using: &random))
         }
     }
 
-    /// Asks some node until an answer is whole, as a client would.
-    private func wholePage(
-        _ query: GrepQuery, _ cluster: SimulatedDocuments, _ dice: inout SeededGenerator
+    /// Retries on random nodes until a page is complete, as a client would.
+    private func completePage(
+        _ query: GrepQuery, _ cluster: SimulatedGrepCluster, _ random: inout SeededGenerator
     ) throws -> (hits: [DocumentHit], cursor: String?)? {
         for _ in 0..<10 {
             let up = (0..<3).filter { cluster.isUp($0) }
-            if let page = try cluster.page(query, at: up.randomElement(using: &dice)!) {
+            if let page = try cluster.page(query, at: up.randomElement(using: &random)!) {
                 return page
             }
-            cluster.rest()
+            cluster.advance()
         }
         return nil
     }
 }
 
-/// Hits with the parts of each document put together: what pages show of it one after the other.
+/// A list of hits in which the parts of a document that spans pages are merged.
 private struct JoinedHits: Equatable {
     private struct Document: Equatable {
         var key: Key

@@ -2,21 +2,21 @@ import GrepvineDistCore
 import GrepvineSimulation
 import Testing
 
-@Suite("The checker of histories")
+@Suite("The history checker")
 struct HistoryCheckerTests {
-    /// A history as it is written down here, in the order of its events.
-    private struct Script {
+    /// Builds a history event by event and feeds it to a checker.
+    private struct HistoryBuilder {
         var checker = HistoryChecker(skew: .zero)
         private var time = WallTime(milliseconds: 1_000_000)
 
         @discardableResult
         mutating func begin(
             _ kind: HistoryChecker.Kind, _ key: Key = "k", _ level: Consistency = .quorum,
-            namesVersion: Bool = false
+            usesMinVersion: Bool = false
         ) -> Int {
             time = time + .milliseconds(10)
             return checker.invoke(
-                .init(kind, key, level, usesMinVersion: namesVersion), at: time)
+                .init(kind, key, level, usesMinVersion: usesMinVersion), at: time)
         }
 
         mutating func end(_ call: Int, _ outcome: HistoryChecker.Outcome) {
@@ -36,7 +36,7 @@ struct HistoryCheckerTests {
 
         mutating func getNothing() { end(begin(.get), .entry(nil)) }
 
-        mutating func pass(_ duration: Duration) { time = time + duration }
+        mutating func advance(_ duration: Duration) { time = time + duration }
 
         var soon: WallTime { time + .seconds(1) }
     }
@@ -58,29 +58,29 @@ struct HistoryCheckerTests {
                 expiry: expiry, mayBeStale: false))
     }
 
-    private func violations(_ play: (inout Script) -> Void) -> [String] {
-        var script = Script()
-        play(&script)
-        return script.checker.violations
+    private func violations(_ play: (inout HistoryBuilder) -> Void) -> [String] {
+        var builder = HistoryBuilder()
+        play(&builder)
+        return builder.checker.violations
     }
 
-    @Test("takes what is right")
-    func takesRight() {
-        let found = violations { script in
-            script.getNothing()
-            script.set("a", 10)
-            script.get("a", 10)
-            script.set("b", 20)
-            script.get("b", 20)
-            script.delete(30)
-            script.getNothing()
-            script.set("c", 40)
-            script.get("c", 40)
+    @Test("a valid history has no violations")
+    func acceptsValidHistory() {
+        let found = violations { builder in
+            builder.getNothing()
+            builder.set("a", 10)
+            builder.get("a", 10)
+            builder.set("b", 20)
+            builder.get("b", 20)
+            builder.delete(30)
+            builder.getNothing()
+            builder.set("c", 40)
+            builder.get("c", 40)
         }
         #expect(found == [])
     }
 
-    @Test("flags a read that is older than a write that had ended")
+    @Test("a read older than a completed write is a violation")
     func lostWrite() {
         #expect(
             violations {
@@ -90,7 +90,7 @@ struct HistoryCheckerTests {
             }.count == 1)
     }
 
-    @Test("flags a value that is gone, and a delete that is undone")
+    @Test("a lost value and an undone delete are violations")
     func lostValue() {
         #expect(
             violations {
@@ -105,7 +105,7 @@ struct HistoryCheckerTests {
             }.count == 1)
     }
 
-    @Test("flags a write that is ordered before one that had ended")
+    @Test("a write with a lower version than a completed write is a violation")
     func misorderedWrite() {
         #expect(
             violations {
@@ -119,147 +119,147 @@ struct HistoryCheckerTests {
             }.count == 1)
     }
 
-    @Test("flags reads that go back, though nothing was acknowledged")
+    @Test("non-monotonic reads are a violation even if the write was not acknowledged")
     func backwards() {
-        let found = violations { script in
-            script.set("a", 10)
-            script.begin(.set(value: Array("b".utf8), expiry: nil))
-            script.get("b", 20)
-            script.get("a", 10)
+        let found = violations { builder in
+            builder.set("a", 10)
+            builder.begin(.set(value: Array("b".utf8), expiry: nil))
+            builder.get("b", 20)
+            builder.get("a", 10)
         }
         #expect(found.count == 1)
     }
 
-    @Test("lets overlapping calls see either side")
+    @Test("reads concurrent with a write may return the old or the new value")
     func overlap() {
-        let found = violations { script in
-            script.set("a", 10)
-            let write = script.begin(.set(value: Array("b".utf8), expiry: nil))
-            let early = script.begin(.get)
-            let late = script.begin(.get)
-            script.end(late, Self.read("b", 20))
-            script.end(early, Self.read("a", 10))
-            script.end(write, Self.wrote(20))
+        let found = violations { builder in
+            builder.set("a", 10)
+            let write = builder.begin(.set(value: Array("b".utf8), expiry: nil))
+            let early = builder.begin(.get)
+            let late = builder.begin(.get)
+            builder.end(late, Self.read("b", 20))
+            builder.end(early, Self.read("a", 10))
+            builder.end(write, Self.wrote(20))
         }
         #expect(found == [])
     }
 
-    @Test("asks nothing of reads and writes at ONE but that they are true")
+    @Test("at ONE, reads may be stale but must return a value that was written")
     func weak() {
-        let found = violations { script in
-            script.set("a", 20)
-            script.set("b", 10, .one)
-            script.get("b", 10, .one)
-            script.get("a", 20)
+        let found = violations { builder in
+            builder.set("a", 20)
+            builder.set("b", 10, .one)
+            builder.get("b", 10, .one)
+            builder.get("a", 20)
         }
         #expect(found == [])
         #expect(violations { $0.get("never written", 10, .one) }.count == 1)
     }
 
-    @Test("asks of reads at ONE that name a version that they miss nothing that was certain (R4)")
-    func namedVersions() {
-        let right = violations { script in
-            script.set("a", 10)
-            script.set("b", 20, .one)
-            let call = script.begin(.get, "k", .one, namesVersion: true)
-            script.end(call, Self.read("a", 10))
+    @Test("a read at ONE with a minimum version must see completed QUORUM writes (R4)")
+    func minVersions() {
+        let right = violations { builder in
+            builder.set("a", 10)
+            builder.set("b", 20, .one)
+            let call = builder.begin(.get, "k", .one, usesMinVersion: true)
+            builder.end(call, Self.read("a", 10))
         }
         #expect(right == [])
-        let wrong = violations { script in
-            script.set("a", 10)
-            script.set("b", 20)
-            let older = script.begin(.get, "k", .one, namesVersion: true)
-            script.end(older, Self.read("a", 10))
-            let nothing = script.begin(.get, "k", .one, namesVersion: true)
-            script.end(nothing, .entry(nil))
+        let wrong = violations { builder in
+            builder.set("a", 10)
+            builder.set("b", 20)
+            let older = builder.begin(.get, "k", .one, usesMinVersion: true)
+            builder.end(older, Self.read("a", 10))
+            let nothing = builder.begin(.get, "k", .one, usesMinVersion: true)
+            builder.end(nothing, .entry(nil))
         }
         #expect(wrong.count == 2)
     }
 
-    @Test("flags one version with two values, and a value of another key")
+    @Test("one version with two values, or another key's value, is a violation")
     func versions() {
-        let twoValues = violations { script in
-            script.begin(.set(value: Array("a".utf8), expiry: nil))
-            script.begin(.set(value: Array("b".utf8), expiry: nil))
-            script.get("a", 10)
-            script.get("b", 10)
+        let twoValues = violations { builder in
+            builder.begin(.set(value: Array("a".utf8), expiry: nil))
+            builder.begin(.set(value: Array("b".utf8), expiry: nil))
+            builder.get("a", 10)
+            builder.get("b", 10)
         }
         #expect(twoValues.count == 1)
-        let otherKey = violations { script in
-            script.begin(.set(value: Array("a".utf8), expiry: nil), "other")
-            script.get("a", 10)
+        let otherKey = violations { builder in
+            builder.begin(.set(value: Array("a".utf8), expiry: nil), "other")
+            builder.get("a", 10)
         }
         #expect(otherKey.count == 1)
     }
 
-    @Test("flags a value whose writer was told that nothing was written, in either order")
+    @Test("reading a definitely failed write is a violation, before or after the failure")
     func denied() {
         let failure = HistoryChecker.Outcome.failed(Failure(.unavailable, "no"))
-        let before = violations { script in
-            let write = script.begin(.set(value: Array("a".utf8), expiry: nil))
-            script.end(write, failure)
-            script.get("a", 10)
+        let before = violations { builder in
+            let write = builder.begin(.set(value: Array("a".utf8), expiry: nil))
+            builder.end(write, failure)
+            builder.get("a", 10)
         }
-        let after = violations { script in
-            let write = script.begin(.set(value: Array("a".utf8), expiry: nil))
-            script.get("a", 10)
-            script.end(write, failure)
+        let after = violations { builder in
+            let write = builder.begin(.set(value: Array("a".utf8), expiry: nil))
+            builder.get("a", 10)
+            builder.end(write, failure)
         }
         #expect(before.count == 1)
         #expect(after.count == 1)
     }
 
-    @Test("flags too few and too many acks", arguments: [1, 4])
+    @Test("too few or too many acks are a violation", arguments: [1, 4])
     func acks(_ count: Int) {
-        let found = violations { script in
-            let write = script.begin(.set(value: Array("a".utf8), expiry: nil))
-            script.end(write, Self.wrote(10, acks: count))
+        let found = violations { builder in
+            let write = builder.begin(.set(value: Array("a".utf8), expiry: nil))
+            builder.end(write, Self.wrote(10, acks: count))
         }
         #expect(found.count == 1)
     }
 
-    @Test("knows expiry: gone afterwards, there before, and nothing older instead")
+    @Test("a value must be present before its expiry, and no version may appear after it")
     func expiry() {
-        func history(wait: Duration, _ then: (inout Script) -> Void) -> [String] {
-            violations { script in
-                script.set("a", 10)
-                let expiry = script.soon
-                let write = script.begin(.set(value: Array("b".utf8), expiry: expiry))
-                script.end(write, Self.wrote(20))
-                script.pass(wait)
-                then(&script)
+        func history(wait: Duration, _ then: (inout HistoryBuilder) -> Void) -> [String] {
+            violations { builder in
+                builder.set("a", 10)
+                let expiry = builder.soon
+                let write = builder.begin(.set(value: Array("b".utf8), expiry: expiry))
+                builder.end(write, Self.wrote(20))
+                builder.advance(wait)
+                then(&builder)
             }
         }
         #expect(history(wait: .seconds(2)) { $0.getNothing() } == [])
         #expect(history(wait: .zero) { $0.getNothing() }.count == 1)
         #expect(history(wait: .seconds(2)) { $0.get("a", 10) }.count == 1)
-        let late = history(wait: .seconds(2)) { script in
-            let expired = script.soon + .seconds(-2)
-            script.end(script.begin(.get), Self.read("b", 20, expiry: expired))
+        let late = history(wait: .seconds(2)) { builder in
+            let expired = builder.soon + .seconds(-2)
+            builder.end(builder.begin(.get), Self.read("b", 20, expiry: expired))
         }
         #expect(late.count == 1)
     }
 
-    @Test("flags a value that comes back after a read found it deleted")
-    func comesBack() {
-        let found = violations { script in
-            script.set("a", 10)
-            script.begin(.delete)
-            script.get("a", 10)
-            script.getNothing()
-            script.get("a", 10)
+    @Test("a value that reappears after a read found it deleted is a violation")
+    func resurrection() {
+        let found = violations { builder in
+            builder.set("a", 10)
+            builder.begin(.delete)
+            builder.get("a", 10)
+            builder.getNothing()
+            builder.get("a", 10)
         }
         #expect(found.count == 1)
-        let expired = violations { script in
-            script.set("a", 10)
-            script.begin(.expire(script.soon + .seconds(-1)))
-            script.getNothing()
-            script.get("a", 10)
+        let expired = violations { builder in
+            builder.set("a", 10)
+            builder.begin(.expire(builder.soon + .seconds(-1)))
+            builder.getNothing()
+            builder.get("a", 10)
         }
         #expect(expired == [], "another node's clock may be behind")
     }
 
-    @Test("a delete without an answer explains a missing value, one that certainly failed does not")
+    @Test("a delete with an unknown outcome explains a missing value; a failed one does not")
     func unknownDelete() {
         #expect(
             violations {
@@ -267,10 +267,10 @@ struct HistoryCheckerTests {
                 $0.begin(.delete)
                 $0.getNothing()
             } == [])
-        let failed = violations { script in
-            script.set("a", 10)
-            script.end(script.begin(.delete), .failed(Failure(.unavailable, "no")))
-            script.getNothing()
+        let failed = violations { builder in
+            builder.set("a", 10)
+            builder.end(builder.begin(.delete), .failed(Failure(.unavailable, "no")))
+            builder.getNothing()
         }
         #expect(failed.count == 1)
     }

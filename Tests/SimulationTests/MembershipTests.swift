@@ -4,19 +4,20 @@ import Testing
 
 @testable import GrepvineSimulation
 
-/// The experiments of `grepvine-sim membership` at sizes that a test may have.
+/// Runs the experiments of `grepvine-sim membership` at small sizes.
 @Suite("Membership experiments")
 struct MembershipTests {
-    @Test("everybody hears of a crash within the longest suspicion and some rounds of gossip")
+    @Test("all nodes detect a crash within the suspicion timeout plus a few gossip rounds")
     func crash() throws {
         let experiment = CrashExperiment(nodes: 20, crashes: 4, seed: 3)
         let slowest = try #require(experiment.slowest)
-        // Shortest suspicion of 20 nodes 5.2 s; the longest, six times that, is for lone accusers.
+        // With 20 nodes the minimum suspicion timeout is 5.2 s. The maximum, six times that,
+        // applies only to unconfirmed suspicions.
         #expect(slowest > .seconds(5) && slowest < .seconds(16))
         #expect(experiment.falsePositives == 0)
     }
 
-    @Test("what a node sends does not grow with the cluster")
+    @Test("gossip traffic per node does not grow with the cluster size")
     func traffic() {
         let small = TrafficExperiment(nodes: 8, seconds: 20, seed: 1)
         let large = TrafficExperiment(nodes: 48, seconds: 20, seed: 1)
@@ -24,7 +25,7 @@ struct MembershipTests {
         #expect(large.packets < 2.2)
     }
 
-    @Test("while some stall, Lifeguard keeps healthy nodes from being declared dead")
+    @Test("Lifeguard keeps healthy nodes from being declared dead while others stall")
     func lifeguard() {
         let rhythm = StallExperiment.StallPattern(
             stall: .milliseconds(8192), pause: .milliseconds(64))
@@ -39,18 +40,20 @@ struct MembershipTests {
         #expect(falsePositives(.all) * 50 <= off)
     }
 
-    @Test("halves that were apart have one view within 30 s of healing (S3)", arguments: 1...3)
+    @Test(
+        "the halves of a partitioned cluster converge within 30 s of healing (S3)", arguments: 1...3
+    )
     func partition(seed: UInt64) {
         let time = HealingExperiment.partition(nodes: 20, lasting: .seconds(120), seed: seed)
         #expect(time != nil)
     }
 
-    @Test("when all are killed and started again no ghost stays", arguments: 1...3)
+    @Test("no stale member remains after all nodes are killed and restarted", arguments: 1...3)
     func massRestart(seed: UInt64) {
         #expect(HealingExperiment.massRestart(nodes: 20, seed: seed) != nil)
     }
 
-    @Test("halves that started apart become one", arguments: 1...3)
+    @Test("two halves that started partitioned merge into one membership", arguments: 1...3)
     func bootedApart(seed: UInt64) {
         #expect(HealingExperiment.bootedApart(nodes: 16, seed: seed) != nil)
     }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineSimulation
 import Testing
 
-@Suite("The virtual network")
+@Suite("The simulated network")
 struct NetworkTests {
     private static let tries = 2000
 
@@ -14,8 +14,8 @@ struct NetworkTests {
         return network
     }
 
-    @Test("without faults every message arrives once, in order and soon")
-    func calm() {
+    @Test("without faults every message arrives once, in order and within 3 ms")
+    func withoutFaults() {
         var network = network()
         for _ in 0..<Self.tries {
             let copies = network.copies(from: 0, to: 1)
@@ -25,7 +25,7 @@ struct NetworkTests {
         #expect(network.lost == 0)
     }
 
-    @Test("a blocked way swallows one direction, until each reason is taken back")
+    @Test("a blocked link drops one direction until every block is removed")
     func blocked() {
         var network = network()
         network.block(from: 0, to: 1)
@@ -40,7 +40,7 @@ struct NetworkTests {
         #expect(network.lost == 2)
     }
 
-    @Test("loss, duplication and reordering come at their rates")
+    @Test("loss, duplication and reordering occur at the configured rates")
     func rates() {
         var lossy = network { $0.loss = 0.25 }
         var twice = network { $0.duplication = 0.25 }
@@ -58,7 +58,7 @@ struct NetworkTests {
         #expect(twice.duplicated == copies - Self.tries)
     }
 
-    @Test("slow messages take up to the long delay")
+    @Test("slow messages are delayed by up to longDelay")
     func slow() {
         var network = network {
             $0.longDelayProbability = 1
@@ -69,7 +69,7 @@ struct NetworkTests {
         #expect(delays.max()! < 1_010_000_000)
     }
 
-    @Test("healing takes everything back")
+    @Test("healing removes all network faults")
     func heals() {
         var network = network {
             $0.loss = 1

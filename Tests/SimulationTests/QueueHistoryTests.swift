@@ -1,23 +1,23 @@
 import GrepvineSimulation
 import Testing
 
-@Suite("What comes out of a queue is judged")
+@Suite("The queue checker")
 struct QueueHistoryTests {
-    @Test("jobs come out once, those that were added for certain")
-    func sound() {
+    @Test("a history in which each acknowledged job appears exactly once is valid")
+    func validHistory() {
         var history = QueueHistory()
         let jobs = (0..<4).map { _ in history.beginEnqueue() }
         for job in jobs.dropLast() { history.endEnqueue(job, wasApplied: true) }
         let take = history.beginDequeue(2)
         history.endDequeue(take, found: [0])
-        // Nobody knows whether the last one was added.
+        // The outcome of the last enqueue is unknown.
         #expect(history.violations(remaining: [1, 2]) == [])
         #expect(history.violations(remaining: [3, 1, 2]) == [])
         #expect(history.dequeuedCount == 1)
     }
 
-    @Test("a job that comes out twice, was refused or never added is found")
-    func wrong() {
+    @Test("a duplicated, rejected or never enqueued job is a violation")
+    func invalidHistories() {
         var history = QueueHistory()
         let (first, second) = (history.beginEnqueue(), history.beginEnqueue())
         history.endEnqueue(first, wasApplied: true)
@@ -29,7 +29,7 @@ struct QueueHistoryTests {
         #expect(history.violations(remaining: []).count == 1)
     }
 
-    @Test("a lost job is found, unless somebody may have taken it unheard")
+    @Test("a lost job is a violation unless a dequeue of unknown outcome explains it")
     func lost() {
         var history = QueueHistory()
         history.endEnqueue(history.beginEnqueue(), wasApplied: true)

@@ -3,12 +3,12 @@ import Testing
 
 @Suite("Reconciliation of two owners (A2)")
 struct ReconciliationTests {
-    @Test("costs bytes for what differs, not for what is held")
+    @Test("reconciliation traffic depends on the differences, not on the data size")
     func bytes() {
         let experiment = ReconciliationExperiment(entries: 20_000, seed: 3)
         let few = experiment.row(differences: 1)
         #expect(few.isComplete && few.digestBytes + few.sketchBytes < 4_000)
-        #expect(few.exchanges == 1, "one of the two begins it")
+        #expect(few.exchanges == 1, "only one of the two owners starts an exchange")
         #expect(few.recordBytes > 0 && few.recordBytes < 1_000)
         let many = experiment.row(differences: 200)
         #expect(many.isComplete)

@@ -1,78 +1,81 @@
 import GrepvineSimulation
 import Testing
 
-@Suite("The checker of values")
+@Suite("The register linearizability checker")
 struct RegisterHistoryTests {
-    /// Letters are calls that begin in this order; the same letter again ends the call.
-    private struct Story {
+    /// A history and its expected verdict. In `order`, a letter's first occurrence starts that call
+    /// and its second ends it.
+    private struct HistoryCase {
         let name: String
         let calls: [Character: RegisterHistory.Effect]
         let order: String
-        /// Calls whose end nobody heard.
-        var unheard: Set<Character> = []
+        /// Calls that never got a reply.
+        var unknownOutcomes: Set<Character> = []
         var pipelined = false
-        let firstWrong: Character?
+        let firstViolation: Character?
     }
 
     private static let first = Int(("a" as Character).asciiValue ?? 0)
 
     private static func number(_ call: Character) -> Int { Int(call.asciiValue ?? 0) - first }
 
-    private static let stories = [
-        Story(
+    private static let cases = [
+        HistoryCase(
             name: "a value that was written is read until it is deleted",
             calls: ["a": .write(0), "b": .read(0), "c": .write(nil), "d": .read(nil)],
-            order: "aabbccdd", firstWrong: nil),
-        Story(
-            name: "a deleted value comes back",
+            order: "aabbccdd", firstViolation: nil),
+        HistoryCase(
+            name: "a deleted value reappears",
             calls: ["a": .write(0), "b": .read(0), "c": .write(nil), "d": .read(0)],
-            order: "aabbccdd", firstWrong: "d"),
-        Story(
-            name: "the same, when its writer still waits: a second effect of one write",
+            order: "aabbccdd", firstViolation: "d"),
+        HistoryCase(
+            name: "a deleted value reappears while its write is still pending",
             calls: ["a": .write(0), "b": .read(0), "c": .write(nil), "d": .read(0)],
-            order: "abbccdda", firstWrong: "d"),
-        Story(
-            name: "calls at the same time may have happened in any order",
+            order: "abbccdda", firstViolation: "d"),
+        HistoryCase(
+            name: "concurrent calls may take effect in any order",
             calls: ["a": .write(0), "b": .write(1), "c": .read(1), "d": .read(0)],
-            order: "abcdabcd", firstWrong: nil),
-        Story(
-            name: "a write of which nobody knows may happen late",
-            calls: ["a": .write(0), "b": .read(nil), "c": .read(0)], order: "abbcc", unheard: ["a"],
-            firstWrong: nil),
-        Story(
-            name: "but only once",
+            order: "abcdabcd", firstViolation: nil),
+        HistoryCase(
+            name: "a write of unknown outcome may take effect late",
+            calls: ["a": .write(0), "b": .read(nil), "c": .read(0)], order: "abbcc",
+            unknownOutcomes: ["a"],
+            firstViolation: nil),
+        HistoryCase(
+            name: "a write of unknown outcome takes effect at most once",
             calls: ["a": .write(0), "b": .read(0), "c": .write(1), "d": .read(1), "e": .read(0)],
-            order: "abbccddee", unheard: ["a"], firstWrong: "e"),
-        Story(
-            name: "and so may a delete",
+            order: "abbccddee", unknownOutcomes: ["a"], firstViolation: "e"),
+        HistoryCase(
+            name: "a delete of unknown outcome may take effect late",
             calls: ["a": .write(0), "b": .write(nil), "c": .read(0), "d": .read(nil)],
-            order: "aabccdd", unheard: ["b"], firstWrong: nil),
-        Story(
-            name: "a pipeline takes effect in its order",
+            order: "aabccdd", unknownOutcomes: ["b"], firstViolation: nil),
+        HistoryCase(
+            name: "pipelined calls take effect in order",
             calls: ["a": .write(nil), "b": .write(1), "c": .read(nil)], order: "ababcc",
-            pipelined: true, firstWrong: "c"),
+            pipelined: true, firstViolation: "c"),
     ]
 
-    @Test("finds the call that no order explains, and no other", arguments: 0..<stories.count)
-    func judge(_ index: Int) {
-        let story = Self.stories[index]
+    @Test("the checker reports exactly the first non-linearizable call", arguments: 0..<cases.count)
+    func findsFirstViolation(_ index: Int) {
+        let testCase = Self.cases[index]
         var history = RegisterHistory()
         var open: Set<Character> = []
-        for (moment, call) in story.order.enumerated() {
-            guard let effect = story.calls[call] else { continue }
+        for (moment, call) in testCase.order.enumerated() {
+            guard let effect = testCase.calls[call] else { continue }
             let number = Self.number(call)
             if open.insert(call).inserted {
                 var begun: RegisterHistory.Effect?
                 if case .write = effect { begun = effect }
                 history.begin(
                     number, begun, at: moment * 2,
-                    after: story.pipelined && number > 0 ? number - 1 : nil)
-            } else if !story.unheard.contains(call) {
+                    after: testCase.pipelined && number > 0 ? number - 1 : nil)
+            } else if !testCase.unknownOutcomes.contains(call) {
                 history.end(number, effect, at: moment * 2)
             }
         }
         #expect(
-            history.firstNonlinearizableCall() == story.firstWrong.map(Self.number), "\(story.name)"
+            history.firstNonlinearizableCall() == testCase.firstViolation.map(Self.number),
+            "\(testCase.name)"
         )
     }
 }

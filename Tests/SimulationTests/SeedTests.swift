@@ -3,23 +3,23 @@ import GrepvineEngine
 import GrepvineSimulation
 import Testing
 
-@Suite("Simulated clusters keep their promises")
+@Suite("Randomised simulation runs")
 struct SeedTests {
-    @Test("under faults of many kinds", arguments: 1...4 as ClosedRange<UInt64>)
-    func keepPromises(_ seed: UInt64) {
+    @Test("all invariants hold under random faults", arguments: 1...4 as ClosedRange<UInt64>)
+    func invariantsHold(_ seed: UInt64) {
         let report = Simulation.run(seed: seed)
         #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
         #expect(report.succeeded > 20)
         #expect(report.greps > 0 && report.checkedGreps > 0)
     }
 
-    @Test("with every seed that once broke one", arguments: Self.brokenOnce)
-    func brokenSeeds(_ seed: UInt64) {
+    @Test("all invariants hold for every seed that once failed", arguments: Self.regressionSeeds)
+    func regressions(_ seed: UInt64) {
         #expect(Simulation.run(seed: seed).violations == [], "replay: grepvine-sim --seed \(seed)")
     }
 
-    /// The first number of each line that is no comment.
-    private static let brokenOnce: [UInt64] = {
+    /// The seeds in `seeds.txt`: the first number of each non-comment line.
+    private static let regressionSeeds: [UInt64] = {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .appendingPathComponent("seeds.txt")
         let text = (try? String(contentsOf: file, encoding: .utf8)) ?? ""
@@ -28,13 +28,13 @@ struct SeedTests {
         }
     }()
 
-    @Test("the list of those seeds is there")
-    func hasBrokenSeeds() {
-        #expect(Self.brokenOnce.count >= 10)
+    @Test("the list of regression seeds is loaded")
+    func hasRegressionSeeds() {
+        #expect(Self.regressionSeeds.count >= 10)
     }
 
     @Test(
-        "each fault on purpose is found",
+        "the simulator detects each planted bug",
         arguments: [
             .countSupersededAsAck, .equalVersionDifferentBytes, .absenceDeletes, .ageBasedPurge,
             .replayAfterPurge,
@@ -48,7 +48,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("a promise that an owner forgets is found (C2)")
+    @Test("the simulator detects an owner that forgets a Paxos promise (C2)")
     func findsForgottenPromises() {
         var options = SimulationOptions()
         options.plantedBug = .forgottenPromises
@@ -58,8 +58,8 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("an operation that is simply done again when its leader was lost is found (C6)")
-    func findsRepeatedOperations() {
+    @Test("the simulator detects a command applied twice after its proposer fails (C6)")
+    func findsRepeatedCommands() {
         var options = SimulationOptions()
         options.plantedBug = .repeatedCommands
         let found = (1...200 as ClosedRange<UInt64>).first { seed in
@@ -68,16 +68,16 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("programs on several keys are whole, whoever dies meanwhile (C5)")
-    func programs() {
+    @Test("multi-key transactions stay atomic when nodes crash (C5)")
+    func transactions() {
         let report = Simulation.run(seed: 6)
         #expect(report.violations == [], "replay: grepvine-sim --seed 6")
         #expect(report.transfers > 20 && report.faults["crash", default: 0] > 0)
         #expect(report.jobs > 50)
     }
 
-    @Test("a program that its node leaves half written is found (C5)")
-    func findsHalfPrograms() {
+    @Test("the simulator detects a partially applied transaction (C5)")
+    func findsPartialTransactions() {
         var options = SimulationOptions()
         options.plantedBug = .partialTransactions
         let found = stride(from: 6, to: 600, by: 6).first { seed in
@@ -88,7 +88,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("all nodes come back with what they acknowledged, whenever they end (D1, D2)")
+    @Test("acknowledged writes survive a crash of all nodes at any time (D1, D2)")
     func blackouts() {
         for seed in [7, 10] as [UInt64] {
             let report = Simulation.run(seed: seed)
@@ -97,8 +97,8 @@ struct SeedTests {
         }
     }
 
-    @Test("an answer that leaves before its record is written is found (D1)")
-    func findsUnwrittenAnswers() {
+    @Test("the simulator detects a reply sent before its record is persisted (D1)")
+    func findsRepliesBeforePersist() {
         var options = SimulationOptions()
         options.plantedBug = .repliesBeforePersist
         let found = stride(from: 7, to: 200, by: 12).first { seed in
@@ -107,8 +107,8 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("a search by an owner that is behind what was seen is found (G4)")
-    func findsBlindSearches() {
+    @Test("the simulator detects a search on an owner below the minimum version (G4)")
+    func findsStaleSearches() {
         var options = SimulationOptions()
         options.plantedBug = .staleSearches
         let found = (1...100 as ClosedRange<UInt64>).first { seed in
@@ -119,12 +119,12 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("values really go for room where memory is scarce (E1)")
+    @Test("a run with little memory evicts values (E1)")
     func evictionsHappen() {
         #expect(Simulation.run(seed: 7).faults["evicted value", default: 0] > 0)
     }
 
-    @Test("the faults of a plan really happen", arguments: SimulationPlan.Fault.allCases)
+    @Test("every kind of fault in a plan is injected", arguments: SimulationPlan.Fault.allCases)
     func faultsHappen(_ fault: SimulationPlan.Fault) throws {
         let seed = try #require(
             (1...200 as ClosedRange<UInt64>).first { seed in

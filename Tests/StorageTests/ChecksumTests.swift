@@ -4,7 +4,7 @@ import Testing
 
 @Suite("CRC32C")
 struct ChecksumTests {
-    @Test("input of any length has the sum that the polynomial gives bit by bit")
+    @Test("the checksum equals a bit-by-bit reference for every input length")
     func lengths() {
         var generator = SeededGenerator(seed: 3)
         let bytes = (0..<2500).map { _ in UInt8(truncatingIfNeeded: generator.next()) }

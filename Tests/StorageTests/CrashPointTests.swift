@@ -3,27 +3,28 @@ import Testing
 
 @testable import GrepvineStorage
 
-@Suite("A process may end at any step of its disk (D1, D2)")
+@Suite("Crash recovery after every disk operation (D1, D2)")
 struct CrashPointTests {
-    /// Files that do what they are told until some step, and of that one only a part.
-    private final class Disk: SegmentLog, @unchecked Sendable {
-        struct Over: Error {}
+    /// An in-memory disk that crashes after a given number of steps. A write at the crash is torn.
+    private final class CrashingDisk: SegmentLog, @unchecked Sendable {
+        struct Crash: Error {}
 
         var files: [UInt64: [UInt8]] = [:]
-        /// Which records are dead, and the serial that no file had yet by then.
-        var marks: (dead: [UInt64: DeadRecordBitmap], next: UInt64) = ([:], 0)
+        /// The dead records of each segment, and the next unused serial at the time of the
+        /// checkpoint.
+        var checkpoint: (dead: [UInt64: DeadRecordBitmap], next: UInt64) = ([:], 0)
         private(set) var steps = 0
-        private(set) var cooled = 0
-        private let last: Int
+        private(set) var spillCount = 0
+        private let lastStep: Int
 
-        init(steps last: Int) { self.last = last }
+        init(steps lastStep: Int) { self.lastStep = lastStep }
 
-        var isOver: Bool { steps > last }
+        var hasCrashed: Bool { steps > lastStep }
 
-        /// False from the step on at which the process ends.
+        /// Counts one disk operation. Returns false from the crash onwards.
         private func step() -> Bool {
             steps += 1
-            return !isOver
+            return !hasCrashed
         }
 
         func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
@@ -36,42 +37,42 @@ struct CrashPointTests {
         func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
 
         func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
-            cooled += 1
+            spillCount += 1
             return step()
         }
 
         func write(_ store: inout RecordStore) throws {
             store.drainUnpersisted { serial, _, bytes in
-                let wasOver = isOver
-                let isWhole = step()
-                if !wasOver { files[serial]? += bytes.prefix(isWhole ? bytes.count : 30) }
+                let hadCrashed = hasCrashed
+                let isComplete = step()
+                if !hadCrashed { files[serial]? += bytes.prefix(isComplete ? bytes.count : 30) }
             }
-            if isOver { throw Over() }
+            if hasCrashed { throw Crash() }
         }
 
-        /// First it is kept which records are dead, then files go.
-        func tidy(_ store: inout RecordStore) throws {
+        /// Persists the dead-record bitmaps first, then deletes the files of freed segments.
+        func writeCheckpoint(_ store: inout RecordStore) throws {
             try write(&store)
-            let kept = (store.deadRecords, store.nextSerial)
+            let pending = (store.deadRecords, store.nextSerial)
             let freed = store.takeFreed()
-            guard step() else { throw Over() }
-            marks = kept
+            guard step() else { throw Crash() }
+            checkpoint = pending
             for serial in freed {
-                guard step() else { throw Over() }
+                guard step() else { throw Crash() }
                 files[serial] = nil
             }
         }
 
-        /// What the next life finds.
+        /// Restores the surviving files into `store`, as the next boot does.
         func read(into store: inout RecordStore) {
-            // Older files that the marks do not know were to go.
+            // Skip older files that the checkpoint does not list: they were about to be deleted.
             for (serial, bytes) in files.sorted(by: { $0.key < $1.key })
-            where !bytes.isEmpty && (marks.dead[serial] != nil || serial >= marks.next) {
+            where !bytes.isEmpty && (checkpoint.dead[serial] != nil || serial >= checkpoint.next) {
                 let segment = MemorySegment(bytes: bytes.count + 5000)!
                 segment.buffer.copyBytes(from: bytes)
                 _ = store.adopt(
                     PersistedSegment(serial: serial, segment: segment, isCold: serial % 2 == 0),
-                    dead: marks.dead[serial] ?? DeadRecordBitmap())
+                    dead: checkpoint.dead[serial] ?? DeadRecordBitmap())
             }
         }
     }
@@ -85,17 +86,17 @@ struct CrashPointTests {
 
     private static func key(_ number: Int) -> Key { Key(Array("key \(number)".utf8)) }
 
-    /// Writes, deletes, purges and cleans. Answers what was acknowledged, and the write at which it
-    /// ended.
-    private static func work(
-        _ disk: Disk, keys: Int, oneDeleteIn: Int
+    /// Writes, deletes, purges and compacts until the disk crashes. Returns the acknowledged writes
+    /// and the write in progress at the crash, if any.
+    private static func runWorkload(
+        _ disk: CrashingDisk, keys: Int, oneDeleteIn: Int
     ) -> (acknowledged: [Int: Int?], last: (key: Int, clock: Int?)?) {
         var store = store()
         store.persist(with: disk)
-        var dice = SeededGenerator(seed: 11)
+        var generator = SeededGenerator(seed: 11)
         var acknowledged: [Int: Int?] = [:]
         for clock in 1...600 {
-            let number = Int.random(in: 0..<keys, using: &dice)
+            let number = Int.random(in: 0..<keys, using: &generator)
             let value = clock.isMultiple(of: oneDeleteIn) ? nil : clock
             let key = key(number)
             let bytes: [UInt8] = value == nil ? [] : Array(repeating: 46, count: 470)
@@ -109,8 +110,8 @@ struct CrashPointTests {
                 }
             }
             guard outcome == .accepted else {
-                // No step of the disk is done any more.
-                #expect(disk.isOver, "\(outcome)")
+                // A write may fail only after the disk has crashed.
+                #expect(disk.hasCrashed, "\(outcome)")
                 return (acknowledged, (number, value))
             }
             do {
@@ -122,7 +123,7 @@ struct CrashPointTests {
                 }
                 _ = store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0))
                 _ = store.evict(budget: 1 << 20, now: WallTime(milliseconds: 0))
-                try disk.tidy(&store)
+                try disk.writeCheckpoint(&store)
             } catch {
                 return (acknowledged, (number, value))
             }
@@ -130,19 +131,20 @@ struct CrashPointTests {
         return (acknowledged, nil)
     }
 
-    /// Many keys, so that some leave memory; or few, so that files with deletes go.
+    /// Runs with many keys, so that values spill, and with few, so that files with tombstones are
+    /// deleted.
     @Test(
-        "nothing acknowledged is lost, no deleted key is back, and no file is left over",
+        "no acknowledged write is lost and no deleted key reappears",
         arguments: [(500, 9), (60, 2)])
     func everyStep(keys: Int, oneDeleteIn: Int) {
         var step = 0
-        var isWhole = false
-        while !isWhole {
+        var isComplete = false
+        while !isComplete {
             step += 1
-            let disk = Disk(steps: step)
-            let (acknowledged, last) = Self.work(disk, keys: keys, oneDeleteIn: oneDeleteIn)
-            isWhole = last == nil
-            if isWhole { #expect(disk.cooled > 10 || keys < 100, "\(disk.cooled)") }
+            let disk = CrashingDisk(steps: step)
+            let (acknowledged, last) = Self.runWorkload(disk, keys: keys, oneDeleteIn: oneDeleteIn)
+            isComplete = last == nil
+            if isComplete { #expect(disk.spillCount > 10 || keys < 100, "\(disk.spillCount)") }
             var next = Self.store()
             disk.read(into: &next)
             for (number, value) in acknowledged {

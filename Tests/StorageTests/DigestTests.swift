@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("The digests of a store")
+@Suite("Partition digests of a store")
 struct DigestTests {
     private static let records: [Record] = (0..<800).map { number in
         let key = Key("key-\(number % 200)")
@@ -16,7 +16,7 @@ struct DigestTests {
         Partition.all.filter { left.digest(of: $0) != right.digest(of: $0) }
     }
 
-    @Test("are equal for equal contents, whatever the order, the seed and the layout (A1)")
+    @Test("equal contents give equal digests regardless of order, seed and layout (A1)")
     func equality() {
         let first = TestStore(seed: 1)
         for record in Self.records { first.merge(record) }
@@ -31,7 +31,7 @@ struct DigestTests {
         #expect(Self.differing(first, TestStore()).count > 100)
     }
 
-    @Test("differ in exactly the partition of a key whose version differs")
+    @Test("a differing version changes only the digest of the key's partition")
     func difference() {
         let (left, right) = (TestStore(seed: 1), TestStore(seed: 2))
         for record in Self.records {

@@ -2,12 +2,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("Letting go of values for room")
+@Suite("Eviction")
 struct EvictionTests {
     private static let limit = 4 << 20
 
-    private static func store(limit: Int = Self.limit, remembered: Int? = nil) -> TestStore {
-        TestStore(memoryLimit: limit, evicts: true, remembered: remembered, pageLines: 32)
+    private static func store(limit: Int = Self.limit, historySize: Int? = nil) -> TestStore {
+        TestStore(memoryLimit: limit, evicts: true, historySize: historySize, pageLines: 32)
     }
 
     private static func record(
@@ -18,14 +18,14 @@ struct EvictionTests {
             value: Array(repeating: 5, count: length))
     }
 
-    @Test("writes go on past the limit, memory stays below it, and what was read stays (E1)")
+    @Test("writes continue at the memory limit, which holds, and hot keys survive (E1)")
     func filling() {
         let store = Self.store()
         let hot = 0..<100
         for number in 0..<60_000 {
             let version = UInt64(number + 1)
             #expect(store.merge(Self.record(number, version)) == .accepted)
-            // A segment of the cleaner may come on top.
+            // The compactor may use one extra segment.
             #expect(store.statistics.allocatedBytes <= Self.limit + Self.limit / 64 + 4096)
             if number % 20 == 0 { for key in hot { _ = store.read(Key("key-\(key)")) } }
         }
@@ -34,10 +34,10 @@ struct EvictionTests {
         #expect(statistics.liveBytes > Self.limit / 2)
         #expect(statistics.evictions.unread > 40_000)
         #expect(statistics.evictions.unread + UInt64(statistics.liveKeys) == 60_000)
-        #expect(Partition.all.allSatisfy { store.isRight($0) })
+        #expect(Partition.all.allSatisfy { store.isConsistent($0) })
     }
 
-    @Test("a value of a tenth of the limit finds room")
+    @Test("eviction frees enough memory for a value of a tenth of the limit")
     func large() {
         let store = Self.store()
         for number in 0..<20_000 { store.merge(Self.record(number, UInt64(number + 1))) }
@@ -48,7 +48,7 @@ struct EvictionTests {
         }
     }
 
-    @Test("deletes are never let go of, and keep out what is older")
+    @Test("tombstones are never evicted")
     func deletes() {
         let store = Self.store()
         for number in 0..<500 {
@@ -61,7 +61,7 @@ struct EvictionTests {
         #expect(store.statistics.tombstones == 500)
     }
 
-    @Test("what has expired goes before anything that has not, read or not")
+    @Test("expired values are evicted first, even if recently read")
     func expired() {
         let store = Self.store()
         let now = WallTime(milliseconds: 10_000)
@@ -79,8 +79,8 @@ struct EvictionTests {
         #expect(store.statistics.evictions.unread == 0)
     }
 
-    /// A store that holds some keys of one partition, lets go of the first, and then what comes.
-    struct Comeback: CustomTestStringConvertible, Sendable {
+    /// A record that arrives after its key was evicted, and the expected merge outcome.
+    struct LateWriteCase: CustomTestStringConvertible, Sendable {
         let name: String
         let incoming: @Sendable (Key) -> Record
         let outcome: MergeOutcome
@@ -89,15 +89,16 @@ struct EvictionTests {
 
         static let limit = HybridClock(rawValue: 10)
         static let all = [
-            Comeback(
-                name: "the version itself", incoming: { value($0, .at(10, 1)) },
+            LateWriteCase(
+                name: "the evicted version", incoming: { value($0, .at(10, 1)) },
                 outcome: .evicted(limit)),
-            Comeback(
-                name: "an older one", incoming: { value($0, .at(3, 9)) }, outcome: .evicted(limit)),
-            Comeback(
-                name: "a newer one", incoming: { value($0, .at(11, 1)) }, outcome: .accepted),
-            Comeback(
-                name: "an older delete", incoming: { .tombstone($0, .at(3, 1)) },
+            LateWriteCase(
+                name: "an older version", incoming: { value($0, .at(3, 9)) },
+                outcome: .evicted(limit)),
+            LateWriteCase(
+                name: "a newer version", incoming: { value($0, .at(11, 1)) }, outcome: .accepted),
+            LateWriteCase(
+                name: "an older tombstone", incoming: { .tombstone($0, .at(3, 1)) },
                 outcome: .evicted(limit)),
         ]
 
@@ -106,81 +107,84 @@ struct EvictionTests {
         }
     }
 
-    @Test("nothing as old as what went comes back", arguments: Comeback.all, [0, 1000])
-    func comeback(_ case: Comeback, others: Int) {
-        // A bucket of eight is full of others: their partition has a floor, and no names.
-        let store = Self.store(remembered: 8)
+    @Test(
+        "after an eviction, only a newer version of the key is accepted",
+        arguments: LateWriteCase.all, [0, 1000])
+    func lateWrite(_ case: LateWriteCase, others: Int) {
+        // With many other keys the eight-entry history overflows, and only the partition's floor
+        // remains.
+        let store = Self.store(historySize: 8)
         let key = Key("{a}k")
-        store.merge(Comeback.value(key, .at(10, 1)))
-        #expect(store.letGo(of: key, upTo: .at(10, 1)))
+        store.merge(LateWriteCase.value(key, .at(10, 1)))
+        #expect(store.evictRecord(of: key, upTo: .at(10, 1)))
         for other in 0..<others {
-            _ = store.letGo(of: Key("{a}\(other)"), upTo: .at(10, 1))
+            _ = store.evictRecord(of: Key("{a}\(other)"), upTo: .at(10, 1))
         }
         #expect(store.record(key) == nil)
         #expect(store.merge(`case`.incoming(key)) == `case`.outcome)
     }
 
-    @Test("an older delete comes as a copy, and does not open the door to what went")
+    @Test("an older tombstone copied from a replica does not readmit evicted versions")
     func olderDelete() {
         let store = Self.store()
-        #expect(!store.letGo(of: "k", upTo: .at(10)))
-        #expect(store.copy(.tombstone("k", .at(3))) == .accepted)
-        #expect(store.merge(Comeback.value("k", .at(5))) == .evicted(Comeback.limit))
-        #expect(store.copy(Comeback.value("k", .at(5))) == .evicted(Comeback.limit))
-        #expect(store.evictionLimit(of: "k") == Comeback.limit)
+        #expect(!store.evictRecord(of: "k", upTo: .at(10)))
+        #expect(store.mergeCopy(.tombstone("k", .at(3))) == .accepted)
+        #expect(store.merge(LateWriteCase.value("k", .at(5))) == .evicted(LateWriteCase.limit))
+        #expect(store.mergeCopy(LateWriteCase.value("k", .at(5))) == .evicted(LateWriteCase.limit))
+        #expect(store.evictionLimit(of: "k") == LateWriteCase.limit)
     }
 
-    @Test("what others say goes, unless it is newer or deleted")
-    func told() {
+    @Test("a peer's eviction applies unless the local record is newer or a tombstone")
+    func evictedByPeer() {
         let store = Self.store()
         store.merge(Self.record(1, 5))
-        #expect(!store.letGo(of: "key-1", upTo: .at(4)))
+        #expect(!store.evictRecord(of: "key-1", upTo: .at(4)))
         #expect(store.record("key-1") != nil && store.evictionLimit(of: "key-1") == nil)
-        #expect(store.letGo(of: "key-1", upTo: .at(6)))
+        #expect(store.evictRecord(of: "key-1", upTo: .at(6)))
         #expect(store.record("key-1") == nil)
         store.merge(.tombstone("key-2", .at(5)))
-        #expect(!store.letGo(of: "key-2", upTo: .at(6)))
+        #expect(!store.evictRecord(of: "key-2", upTo: .at(6)))
         #expect(store.record("key-2")?.kind == .tombstone)
         #expect(store.merge(Self.record(2, 6)) == .evicted(HybridClock(rawValue: 6)))
         #expect(store.statistics.evictions.byPeer == 1)
         #expect(store.digest(of: Partition(of: "key-1")) == .empty)
     }
 
-    @Test("only what this node leads goes, until memory is nearly full; others hear of it")
+    @Test("a node evicts from its own share until memory is nearly full, and notifies owners")
     func leading() {
         let store = Self.store()
         store.store.configureEviction(
             owned: Array(Partition.all), deciding: Partition.all.filter { $0.number % 2 == 0 },
             notifiesOwners: true)
-        var told: [Key] = []
+        var notified: [Key] = []
         var written = 0
-        while told.count < 100, written < 20_000 {
+        while notified.count < 100, written < 20_000 {
             written += 1
             store.merge(Self.record(written, UInt64(written)))
-            told += store.takeDecisions()
+            notified += store.takeEvictionNotices()
         }
-        #expect(told.count >= 100)
-        #expect(told.allSatisfy { Partition(of: $0).number % 2 == 0 })
-        #expect(told.allSatisfy { store.record($0) == nil })
-        // Nobody takes the other half: then it goes as well.
+        #expect(notified.count >= 100)
+        #expect(notified.allSatisfy { Partition(of: $0).number % 2 == 0 })
+        #expect(notified.allSatisfy { store.record($0) == nil })
+        // No peer evicts from the other half, so this node eventually does.
         for number in written + 1..<40_000 {
             #expect(store.merge(Self.record(number, UInt64(number + 1))) == .accepted)
-            told += store.takeDecisions()
+            notified += store.takeEvictionNotices()
         }
-        #expect(told.contains { Partition(of: $0).number % 2 == 1 })
+        #expect(notified.contains { Partition(of: $0).number % 2 == 1 })
     }
 
-    @Test("decisions that nobody takes are bounded")
+    @Test("uncollected eviction notices use bounded memory")
     func untaken() {
         let store = Self.store()
         store.store.configureEviction(
             owned: Array(Partition.all), deciding: Array(Partition.all), notifiesOwners: true)
         for number in 0..<60_000 { store.merge(Self.record(number, UInt64(number + 1))) }
-        #expect(store.decisionBytes <= 256 << 10 + 16 << 10)
+        #expect(store.evictionNoticeBytes <= 256 << 10 + 16 << 10)
     }
 
-    @Test("a copy of what went is learned with the rest, and rules out what is older")
-    func learning() {
+    @Test("a peer's eviction history removes and rejects older versions")
+    func mergedHistory() {
         let (source, copy) = (Self.store(), Self.store())
         let partition = Partition(of: "{a}")
         for number in 0..<20 {
@@ -188,11 +192,11 @@ struct EvictionTests {
                 Record(key: Key("{a}\(number)"), version: .at(10), value: [1]))
             copy.merge(Record(key: Key("{a}\(number)"), version: .at(4), value: [0]))
         }
-        for number in 0..<10 { _ = source.letGo(of: Key("{a}\(number)"), upTo: .at(10)) }
+        for number in 0..<10 { _ = source.evictRecord(of: Key("{a}\(number)"), upTo: .at(10)) }
         for number in 10..<20 {
             copy.merge(Record(key: Key("{a}\(number)"), version: .at(10), value: [1]))
         }
-        copy.learn(from: source, partition)
+        copy.mergeEvictionHistory(from: source, partition)
         #expect((0..<10).allSatisfy { copy.record(Key("{a}\($0)")) == nil })
         #expect((10..<20).allSatisfy { copy.record(Key("{a}\($0)")) != nil })
         #expect(copy.digest(of: partition) == source.digest(of: partition))
@@ -200,7 +204,7 @@ struct EvictionTests {
         #expect(copy.merge(late) == .evicted(HybridClock(rawValue: 10)))
     }
 
-    @Test("beside least-recently-used and first-in-first-out on a skewed trace (E1)")
+    @Test("the hit ratio beats LRU and FIFO on a Zipf trace (E1)")
     func hitRatio() {
         let trace = ZipfTrace(keys: 100_000, length: 1_000_000, seed: 7)
         let store = Self.store()
@@ -217,16 +221,16 @@ struct EvictionTests {
         }
         let held = store.liveKeys
         let ratio = Double(hits) / Double(trace.keys.count)
-        let (first, least) = (
-            trace.hitRatio(held, renews: false), trace.hitRatio(held, renews: true)
+        let (fifo, lru) = (
+            trace.hitRatio(held, isLRU: false), trace.hitRatio(held, isLRU: true)
         )
-        print("hit ratio at \(held) of 100000 keys: \(ratio), FIFO \(first), LRU \(least)")
-        #expect(ratio > first + 0.04)
-        #expect(ratio > least + 0.02)
+        print("hit ratio at \(held) of 100000 keys: \(ratio), FIFO \(fifo), LRU \(lru)")
+        #expect(ratio > fifo + 0.04)
+        #expect(ratio > lru + 0.02)
     }
 }
 
-/// Which key is wanted next, the k-th with a probability of 1 : k.
+/// A sequence of key accesses in which the probability of the k-th key is proportional to 1/k.
 struct ZipfTrace {
     let keys: [Int]
 
@@ -249,22 +253,22 @@ struct ZipfTrace {
         }
     }
 
-    /// Of a cache of so many keys that lets go of the oldest one, by arrival or by last use.
-    func hitRatio(_ capacity: Int, renews: Bool) -> Double {
-        var stamps: [Int: Int] = [:]
+    /// Returns the hit ratio of an LRU or FIFO cache that holds `capacity` keys.
+    func hitRatio(_ capacity: Int, isLRU: Bool) -> Double {
+        var timestamps: [Int: Int] = [:]
         var order: [(key: Int, stamp: Int)] = []
         var (head, hits) = (0, 0)
         for (time, key) in keys.enumerated() {
-            if stamps[key] != nil {
+            if timestamps[key] != nil {
                 hits += 1
-                guard renews else { continue }
+                guard isLRU else { continue }
             }
-            while stamps[key] == nil, stamps.count >= capacity {
+            while timestamps[key] == nil, timestamps.count >= capacity {
                 let oldest = order[head]
                 head += 1
-                if stamps[oldest.key] == oldest.stamp { stamps[oldest.key] = nil }
+                if timestamps[oldest.key] == oldest.stamp { timestamps[oldest.key] = nil }
             }
-            stamps[key] = time
+            timestamps[key] = time
             order.append((key, time))
         }
         return Double(hits) / Double(keys.count)

@@ -8,7 +8,7 @@ struct ExpiryTests {
         WallTime(milliseconds: milliseconds)
     }
 
-    /// Keys 0 to 99 that expire at 1000 + number, and as many that never do.
+    /// Returns a store with 100 keys that expire at 1000 + number ms and 100 that never expire.
     private static func store() -> TestStore {
         let store = TestStore()
         for number in 0..<100 {
@@ -21,7 +21,7 @@ struct ExpiryTests {
         return store
     }
 
-    @Test("turns exactly the expired values into tombstones of their version")
+    @Test("exactly the expired values become tombstones, with the same version")
     func expired() {
         let store = Self.store()
         let digests = Partition.all.map { store.digest(of: $0) }
@@ -46,7 +46,7 @@ struct ExpiryTests {
         #expect(Partition.all.map { store.digest(of: $0) } == digests)
     }
 
-    @Test("looks at nothing when nothing can have expired")
+    @Test("the expiry scan visits no record when none can have expired")
     func cheap() {
         let store = Self.store()
         #expect(store.store.expire(budget: .max, now: Self.at(999)) == 0)
@@ -55,11 +55,11 @@ struct ExpiryTests {
         #expect(store.store.expire(budget: .max, now: Self.at(5000)) == 0)
     }
 
-    @Test("knows after a walk when it has to walk again, and hears of new values")
+    @Test("the next expiry time is updated by each scan and by new values")
     func earliest() {
         let store = TestStore()
         for number in 0..<100 {
-            // One partition of several pages.
+            // All keys go into one partition, which spans several index pages.
             let key = Key("{tag}\(number)")
             store.merge(Record(key: key, version: .at(1), expiry: Self.at(Int64(1000 + number))))
         }
@@ -73,7 +73,7 @@ struct ExpiryTests {
         #expect(store.record("{tag}0")?.kind == .tombstone)
     }
 
-    @Test("a value that arrives during a walk, behind it, is not forgotten")
+    @Test("a value inserted behind the cursor of a running scan still expires")
     func arrival() {
         let store = TestStore()
         let keys = (0..<100).map { Key("{tag}\($0)") }
@@ -82,16 +82,16 @@ struct ExpiryTests {
         }
         store.merge(Record(key: keys[0], version: .at(2), expiry: Self.at(1000)))
         let inOrder = keys.sorted { store.hash($0) < store.hash($1) }
-        // Past the first pages, not yet at the end.
-        let looked = store.store.expire(budget: 30, now: Self.at(1000))
-        #expect(looked >= 30 && looked < 100)
+        // Stop after the first pages, before the end.
+        let visited = store.store.expire(budget: 30, now: Self.at(1000))
+        #expect(visited >= 30 && visited < 100)
         store.merge(Record(key: inOrder[0], version: .at(3), expiry: Self.at(2000)))
         for _ in 0..<20 { store.store.expire(budget: 30, now: Self.at(1000)) }
         store.store.expire(budget: .max, now: Self.at(2000))
         #expect(store.record(inOrder[0])?.kind == .tombstone)
     }
 
-    @Test("goes on where it stopped, and gets through with any budget")
+    @Test("the expiry scan resumes where it stopped and completes with any budget")
     func budget() {
         let store = Self.store()
         var calls = 0
@@ -103,8 +103,8 @@ struct ExpiryTests {
         #expect(store.liveKeys == 100)
     }
 
-    @Test("the cleaner buries what has expired as it comes by")
-    func cleaning() {
+    @Test("compaction turns the expired values that it visits into tombstones")
+    func compaction() {
         let store = Self.store()
         for version in 2...40 as ClosedRange<UInt64> {
             store.store.compact(budget: 4096, now: Self.at(2000))
@@ -119,7 +119,7 @@ struct ExpiryTests {
         #expect(store.statistics.liveKeys + store.statistics.tombstones == 200)
     }
 
-    @Test("a time before 1970 has passed, and is not never")
+    @Test("an expiry time at or before 1970 means expired, not persistent")
     func ancient() {
         let store = TestStore()
         for (key, time) in [("zero", Int64(0)), ("negative", -5), ("least", .min)] {

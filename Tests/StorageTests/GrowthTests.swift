@@ -4,25 +4,26 @@ import Testing
 
 @testable import GrepvineStorage
 
-@Suite("What a store knows as it grows")
+@Suite("Store growth")
 struct GrowthTests {
-    @Test("each large page of a segment is named once, before a record reaches it")
+    @Test("each huge page of a segment is announced once, before a record reaches it")
     func upcomingPages() throws {
         var table = SegmentTable(maxSegmentSize: 16 << 20, firstSegmentSize: 16 << 20)
-        var named: [UInt] = []
+        var announced: [UInt] = []
         for _ in 0..<16_000 {
             let appended = table.append(1000)
             let start = table.bases.pointer(try #require(appended))
             guard let page = table.upcoming.take() else { continue }
             #expect(page.address > UInt(bitPattern: start) + 1000)
-            #expect(page.address == named.last.map { $0 + UpcomingHugePage.size } ?? page.address)
-            named.append(page.address)
+            #expect(
+                page.address == announced.last.map { $0 + UpcomingHugePage.size } ?? page.address)
+            announced.append(page.address)
         }
-        #expect((7...8).contains(named.count))
+        #expect((7...8).contains(announced.count))
     }
 
-    @Test("the empty part of a segment that was used before is given back, and no record")
-    func emptyRest() throws {
+    @Test("the unused tail of a reused segment is released and its records stay intact")
+    func unusedTail() throws {
         var table = SegmentTable(maxSegmentSize: 16 << 20, firstSegmentSize: 16 << 20)
         let appended = table.append(1000)
         let start = table.bases.pointer(try #require(appended))
@@ -33,8 +34,8 @@ struct GrowthTests {
         table.removeAll()
     }
 
-    @Test("whether any record is long, also after it was replaced")
-    func longRecords() {
+    @Test("the store tracks whether it has large records across overwrites")
+    func largeRecords() {
         let test = TestStore()
         let known = [100, 5000, 6000, 100].enumerated().map { number, size in
             let value = [UInt8](repeating: 1, count: size)

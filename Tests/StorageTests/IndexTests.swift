@@ -2,10 +2,10 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("The key index")
+@Suite("Key index")
 struct IndexTests {
-    /// Hash bits that count, and how keys are named: plenty of partitions, or only one.
-    struct Shape: CustomTestStringConvertible {
+    /// A hash mask that forces collisions, and a key prefix that selects one partition or many.
+    struct HashDistribution: CustomTestStringConvertible {
         var description: String
         var hashMask: UInt64
         var prefix: String
@@ -13,27 +13,28 @@ struct IndexTests {
         var testDescription: String { description }
 
         static let all = [
-            Shape(description: "good hashes", hashMask: .max, prefix: ""),
-            Shape(description: "one partition", hashMask: .max, prefix: "{tag}"),
-            Shape(description: "sixteen hashes", hashMask: 0xf, prefix: "{tag}"),
-            Shape(description: "no bit for the directory", hashMask: 0xffff, prefix: "{tag}"),
-            Shape(description: "low bits alone", hashMask: 0xfff << 20, prefix: ""),
-            Shape(description: "one hash for all", hashMask: 0, prefix: "{tag}"),
+            HashDistribution(description: "good hashes", hashMask: .max, prefix: ""),
+            HashDistribution(description: "one partition", hashMask: .max, prefix: "{tag}"),
+            HashDistribution(description: "sixteen hashes", hashMask: 0xf, prefix: "{tag}"),
+            HashDistribution(description: "no directory bits", hashMask: 0xffff, prefix: "{tag}"),
+            HashDistribution(description: "low bits only", hashMask: 0xfff << 20, prefix: ""),
+            HashDistribution(description: "all hashes equal", hashMask: 0, prefix: "{tag}"),
         ]
     }
 
     @Test(
-        "finds what is there and nothing else as pages grow, split and empty", arguments: Shape.all,
+        "lookups find exactly the stored keys as pages grow, split and empty",
+        arguments: HashDistribution.all,
         [0, 40_000])
-    func growth(shape: Shape, reserved: Int) {
-        let store = TestStore(pageLines: 2, hashMask: shape.hashMask)
+    func growth(distribution: HashDistribution, reserved: Int) {
+        let store = TestStore(pageLines: 2, hashMask: distribution.hashMask)
         store.store.reserve(reserved)
         let count = 1500
-        let keys = (0..<count).map { Key("\(shape.prefix)\($0)") }
+        let keys = (0..<count).map { Key("\(distribution.prefix)\($0)") }
         for (number, key) in keys.enumerated() {
             #expect(store.record(key) == nil)
             #expect(store.merge(Record(key: key, version: .at(1), value: [1])) == .accepted)
-            // A look back now and then, among them at what has just moved.
+            // Periodically check all earlier keys, including those that have just moved.
             if number % 193 == 0 {
                 #expect(keys[...number].allSatisfy { store.record($0) != nil })
             }
@@ -51,21 +52,23 @@ struct IndexTests {
         #expect(store.scanned().count == count)
     }
 
-    @Test("takes a bounded number of bytes per key, even if hashes are alike", arguments: Shape.all)
-    func size(shape: Shape) {
-        let store = TestStore(segmentSize: 1 << 20, pageLines: 32, hashMask: shape.hashMask)
+    @Test(
+        "the index uses a bounded number of bytes per key, even with colliding hashes",
+        arguments: HashDistribution.all)
+    func size(distribution: HashDistribution) {
+        let store = TestStore(segmentSize: 1 << 20, pageLines: 32, hashMask: distribution.hashMask)
         let empty = store.statistics.indexBytes
         let count = 4000
         for number in 0..<count {
-            store.merge(Record(key: Key("\(shape.prefix)\(number)"), version: .at(1)))
+            store.merge(Record(key: Key("\(distribution.prefix)\(number)"), version: .at(1)))
         }
-        // Many partitions with a few keys each pay for pages that are half empty.
-        let most = shape.prefix.isEmpty ? 64 : 16
-        #expect((store.statistics.indexBytes - empty) / count <= most)
+        // Many partitions with few keys each leave pages half empty.
+        let maxBytesPerKey = distribution.prefix.isEmpty ? 64 : 16
+        #expect((store.statistics.indexBytes - empty) / count <= maxBytesPerKey)
     }
 
-    @Test("a key is found after prefetching, whatever has moved or gone in between")
-    func staleGuesses() {
+    @Test("lookups are correct when records move or are removed after a prefetch")
+    func stalePrefetch() {
         let store = TestStore()
         let keys = (0..<100).map { Key("{one}\($0)") }
         func prefetchAll() {
@@ -94,21 +97,22 @@ struct IndexTests {
     }
 
     @Test(
-        "keys that differ in any one byte are told apart", arguments: [1, 7, 8, 9, 17, 25, 32, 33])
+        "keys that differ in any single byte compare unequal",
+        arguments: [1, 7, 8, 9, 17, 25, 32, 33])
     func comparesWholeKeys(length: Int) {
         let key = [UInt8](repeating: 7, count: length)
         Record(key: Key(key), version: .at(1)).encoded().withUnsafeBytes { bytes in
             let record = RecordView(start: bytes.baseAddress!)
             #expect(key.withUnsafeBytes { record.hasKey($0) })
-            for place in key.indices {
+            for offset in key.indices {
                 var other = key
-                other[place] = 8
-                #expect(other.withUnsafeBytes { !record.hasKey($0) }, "byte \(place)")
+                other[offset] = 8
+                #expect(other.withUnsafeBytes { !record.hasKey($0) }, "byte \(offset)")
             }
         }
     }
 
-    @Test("prefetching changes nothing, whether a key is there or not")
+    @Test("prefetching has no visible effect, whether or not the key exists")
     func prefetch() {
         let store = TestStore()
         for number in 0..<100 {

@@ -2,16 +2,16 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("Indexes of segments for searches")
+@Suite("Search indexes attached to segments")
 struct IndexingTests {
     private static let parts: [[UInt8]] = [[1, 2, 3], [], Array(repeating: 7, count: 5000), [9]]
 
-    private static func index(_ bytes: Int, covering order: SegmentIndexingJob) throws
+    private static func index(_ bytes: Int, covering job: SegmentIndexingJob) throws
         -> SearchIndex
     {
         try #require(
             SearchIndex(
-                parts: [Array(repeating: 1, count: bytes)], covered: order.snapshot.tail))
+                parts: [Array(repeating: 1, count: bytes)], covered: job.snapshot.tail))
     }
 
     private static func record(_ number: Int, _ version: UInt64 = 1, _ length: Int = 200) -> Record
@@ -21,11 +21,11 @@ struct IndexingTests {
             value: Array(repeating: 5, count: length))
     }
 
-    private static func quiet(_ store: TestStore) {
+    private static func advanceIdleTicks(_ store: TestStore) {
         for _ in 0..<11 { store.store.tickIndexing() }
     }
 
-    @Test("are bytes that can be read back part by part")
+    @Test("an index round-trips through its bytes, part by part")
     func roundTrip() throws {
         let index = try #require(SearchIndex(parts: Self.parts, covered: 12_345))
         let again = try #require(SearchIndex(copying: index.bytes))
@@ -37,58 +37,59 @@ struct IndexingTests {
         #expect(Array(index.bytes) == Array(again.bytes))
     }
 
-    @Test("are refused when a byte of a part, a length or the end is not as it was")
-    func damage() throws {
+    @Test("a corrupt, truncated or extended index is rejected")
+    func corruption() throws {
         let index = try #require(SearchIndex(parts: Self.parts, covered: 1))
-        let whole = Array(index.bytes)
-        for length in [0, 1, 15, 16, 79, 80, 100, whole.count - 1] {
-            #expect(Array(whole.prefix(length)).withUnsafeBytes { SearchIndex(copying: $0) } == nil)
+        let intact = Array(index.bytes)
+        for length in [0, 1, 15, 16, 79, 80, 100, intact.count - 1] {
+            #expect(
+                Array(intact.prefix(length)).withUnsafeBytes { SearchIndex(copying: $0) } == nil)
         }
-        #expect((whole + [0]).withUnsafeBytes { SearchIndex(copying: $0) } == nil)
+        #expect((intact + [0]).withUnsafeBytes { SearchIndex(copying: $0) } == nil)
         var random = SeededGenerator(seed: 1)
         var accepted = 0
         for _ in 0..<2000 {
-            var bytes = whole
-            let place = Int.random(in: 0..<bytes.count, using: &random)
-            bytes[place] ^= UInt8.random(in: 1...255, using: &random)
+            var bytes = intact
+            let offset = Int.random(in: 0..<bytes.count, using: &random)
+            bytes[offset] ^= UInt8.random(in: 1...255, using: &random)
             guard let index = bytes.withUnsafeBytes({ SearchIndex(copying: $0) }) else { continue }
             accepted += 1
-            #expect((0..<index.partCount).map { Array(index.part($0)) } == Self.parts, "\(place)")
+            #expect((0..<index.partCount).map { Array(index.part($0)) } == Self.parts, "\(offset)")
         }
-        // What it covers, and bytes between parts, are not part of any.
+        // The covered length and the padding between parts are not checksummed.
         #expect(accepted < 100)
     }
 
-    @Test("go to segments that have been quiet, and into snapshots from then on")
+    @Test("idle segments are indexed, and later snapshots include the index")
     func attached() throws {
         let store = TestStore(segmentSize: 1 << 17)
         for number in 0..<300 { store.merge(Self.record(number)) }
         #expect(store.store.nextToIndex() == nil)
-        Self.quiet(store)
+        Self.advanceIdleTicks(store)
         let before = store.snapshot()
-        var orders = 0
-        while let order = store.store.nextToIndex() {
-            #expect(store.attach(try Self.index(3000, covering: order), to: order))
-            orders += 1
+        var jobs = 0
+        while let job = store.store.nextToIndex() {
+            #expect(store.attach(try Self.index(3000, covering: job), to: job))
+            jobs += 1
         }
-        #expect(orders > 0)
-        #expect(store.statistics.searchIndexBytes == orders * 4096)
+        #expect(jobs > 0)
+        #expect(store.statistics.searchIndexBytes == jobs * 4096)
         #expect(store.statistics.searchIndexedBytes > 40_000)
         #expect(before.allSatisfy { $0.index == nil })
         let after = store.snapshot()
-        #expect(after.filter { $0.index != nil }.count == orders)
+        #expect(after.filter { $0.index != nil }.count == jobs)
         #expect(after.records.byKey == before.records.byKey)
     }
 
-    @Test("cover the open segment up to where it was, and are replaced as it grows")
+    @Test("the index of the open segment covers a prefix and is replaced as the segment grows")
     func open() throws {
         let store = TestStore(segmentSize: 8 << 20)
         var covered = 0
         for round in 1...4 {
             for number in 0..<1000 { store.merge(Self.record(number + round * 1000, 1, 2000)) }
-            Self.quiet(store)
-            while let order = store.store.nextToIndex() {
-                #expect(store.attach(try Self.index(100, covering: order), to: order))
+            Self.advanceIdleTicks(store)
+            while let job = store.store.nextToIndex() {
+                #expect(store.attach(try Self.index(100, covering: job), to: job))
             }
             let now = store.statistics.searchIndexedBytes
             #expect(now > covered + 1_900_000)
@@ -97,21 +98,21 @@ struct IndexingTests {
         #expect(store.statistics.searchIndexBytes == 4096 * store.statistics.segments)
     }
 
-    @Test("are dropped when their segment was freed meanwhile, and go with it later")
+    @Test("an index is rejected if its segment was freed, and is freed with its segment")
     func freed() throws {
         let store = TestStore(segmentSize: 1 << 14)
         for number in 0..<200 { store.merge(Self.record(number)) }
-        Self.quiet(store)
-        let order = store.store.nextToIndex()
-        let first = try #require(order)
+        Self.advanceIdleTicks(store)
+        let job = store.store.nextToIndex()
+        let first = try #require(job)
         for version in 2...6 as ClosedRange<UInt64> {
             for number in 0..<200 { store.merge(Self.record(number, version)) }
         }
         #expect(!store.attach(try Self.index(100, covering: first), to: first))
         #expect(store.statistics.searchIndexBytes == 0)
-        Self.quiet(store)
-        while let order = store.store.nextToIndex() {
-            #expect(store.attach(try Self.index(100, covering: order), to: order))
+        Self.advanceIdleTicks(store)
+        while let job = store.store.nextToIndex() {
+            #expect(store.attach(try Self.index(100, covering: job), to: job))
         }
         #expect(store.statistics.searchIndexBytes > 0)
         for version in 7...12 as ClosedRange<UInt64> {
@@ -122,38 +123,38 @@ struct IndexingTests {
         #expect(store.statistics.allocatedBytes == TestStore().statistics.allocatedBytes)
     }
 
-    @Test("are not made of segments that are half dead")
+    @Test("segments that are half dead are not indexed")
     func dying() throws {
         let store = TestStore(segmentSize: 1 << 14)
         for number in 0..<60 { store.merge(Self.record(number)) }
         for number in 0..<25 { store.merge(Self.record(number, 2)) }
         for _ in 0..<30 { store.store.tickIndexing() }
-        while let order = store.store.nextToIndex() {
-            let alive = [order.snapshot].records.count
-            #expect(alive * 4 >= order.snapshot.tail / 256 * 3)
-            #expect(store.attach(try Self.index(100, covering: order), to: order))
+        while let job = store.store.nextToIndex() {
+            let alive = [job.snapshot].records.count
+            #expect(alive * 4 >= job.snapshot.tail / 256 * 3)
+            #expect(store.attach(try Self.index(100, covering: job), to: job))
         }
     }
 
-    @Test("stay within the memory limit, and no overwrite fails because of them (W6, E1)")
+    @Test("indexes stay within the memory limit and never make an overwrite fail (W6, E1)")
     func limit() throws {
         let limit = 4 << 20
         let store = TestStore(segmentSize: 1 << 17, memoryLimit: limit, pageLines: 32)
         var number = 0
         while store.merge(Self.record(number)) == .accepted { number += 1 }
-        Self.quiet(store)
-        var refused = 0
-        while let order = store.store.nextToIndex(), refused < 3 {
-            // Larger than anybody expects.
-            let index = try Self.index(order.snapshot.tail / 2, covering: order)
-            if !store.attach(index, to: order) { refused += 1 }
+        Self.advanceIdleTicks(store)
+        var rejected = 0
+        while let job = store.store.nextToIndex(), rejected < 3 {
+            // Use an index that is much larger than expected.
+            let index = try Self.index(job.snapshot.tail / 2, covering: job)
+            if !store.attach(index, to: job) { rejected += 1 }
             #expect(store.statistics.allocatedBytes <= limit)
         }
         for each in 0..<number { #expect(store.merge(Self.record(each, 2)) == .accepted) }
         #expect(store.statistics.allocatedBytes <= limit + limit / 32 + 4096)
     }
 
-    @Test("make room for fewer records, as they share their memory")
+    @Test("indexes count towards the memory limit, so fewer records fit")
     func shared() throws {
         func fill(indexing: Bool) throws -> Int {
             let store = TestStore(segmentSize: 1 << 17, memoryLimit: 4 << 20, pageLines: 32)
@@ -161,10 +162,10 @@ struct IndexingTests {
             while store.merge(Self.record(number)) == .accepted {
                 number += 1
                 guard indexing, number % 500 == 0 else { continue }
-                Self.quiet(store)
-                while let order = store.store.nextToIndex() {
-                    let index = try Self.index(order.snapshot.tail / 6, covering: order)
-                    guard store.attach(index, to: order) else { break }
+                Self.advanceIdleTicks(store)
+                while let job = store.store.nextToIndex() {
+                    let index = try Self.index(job.snapshot.tail / 6, covering: job)
+                    guard store.attach(index, to: job) else { break }
                 }
             }
             return number

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("A memory limit")
+@Suite("Memory limit")
 struct LimitTests {
     private static let limit = 1 << 20
 
@@ -12,14 +12,14 @@ struct LimitTests {
             value: Array(repeating: 5, count: length))
     }
 
-    /// Adds keys until one is refused; returns how many fitted.
+    /// Adds keys until one is rejected and returns how many were accepted.
     private static func fill(_ store: TestStore) -> Int {
         var number = 0
         while number < 100_000, store.merge(record(number, 1)) == .accepted { number += 1 }
         return number
     }
 
-    @Test("answers overloaded when it is reached (W6, E1), and takes at least half of it in values")
+    @Test("a full store reports overloaded, with over half the limit in live data (W6, E1)")
     func reached() {
         let store = TestStore(memoryLimit: Self.limit, pageLines: 32)
         let count = Self.fill(store)
@@ -32,7 +32,7 @@ struct LimitTests {
         #expect(store.liveKeys == before.liveKeys)
     }
 
-    @Test("is held while a full store is overwritten, without a refusal")
+    @Test("overwrites in a full store are accepted and respect the limit")
     func overwriting() {
         let store = TestStore(memoryLimit: Self.limit, pageLines: 32)
         let count = Self.fill(store)
@@ -40,13 +40,13 @@ struct LimitTests {
         for step in 0..<20 * count {
             let number = Int.random(in: 0..<count, using: &generator)
             #expect(store.merge(Self.record(number, UInt64(step + 2))) == .accepted)
-            // One segment of the cleaner, a thirty-second of the limit, may come on top.
+            // The compactor may use one extra segment, 1/32 of the limit.
             #expect(store.statistics.allocatedBytes <= Self.limit + Self.limit / 32 + 4096)
         }
         #expect(store.liveKeys == count)
     }
 
-    @Test("lets deletes through, and they make room")
+    @Test("deletes are accepted at the limit and free memory")
     func deleting() {
         let store = TestStore(memoryLimit: Self.limit, pageLines: 32)
         let count = Self.fill(store)
@@ -59,7 +59,7 @@ struct LimitTests {
         #expect(store.statistics.allocatedBytes <= Self.limit + Self.limit / 32 + 4096)
     }
 
-    @Test("a record larger than the limit is refused")
+    @Test("a record larger than the limit is rejected")
     func tooLarge() {
         let store = TestStore(memoryLimit: Self.limit)
         #expect(store.merge(Self.record(1, 1, 2 * Self.limit)) == .overloaded)

@@ -2,11 +2,11 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("The one door to the store")
+@Suite("Merging records into the store")
 struct MergeTests {
     private static let versions: [Version] = [.at(1, 5), .at(2, 1), .at(2, 9), .at(7, 0)]
 
-    @Test("only a higher version is accepted, whatever kind either one is")
+    @Test("only a higher version is accepted, for values and tombstones alike")
     func table() {
         for stored in Self.versions {
             for arriving in Self.versions {
@@ -25,7 +25,7 @@ struct MergeTests {
         }
     }
 
-    @Test("three versions end the same in every order of arrival")
+    @Test("three versions converge in every order of arrival")
     func orders() {
         let records = [
             Record(key: "k", version: .at(1), value: [1]), .tombstone("k", .at(2)),
@@ -39,11 +39,11 @@ struct MergeTests {
         }
     }
 
-    @Test("a conditional merge is refused by a stored version above the expected one")
+    @Test("a conditional merge is rejected if the stored version is above the expected one")
     func conditional() {
         let store = TestStore()
         let key: Key = "k"
-        // Absent: below every version.
+        // A missing key compares below every version.
         #expect(store.merge(Record(key: key, version: .at(5)), ifNotAbove: .zero) == .accepted)
         let next = Record(key: key, version: .at(9), value: [9])
         #expect(store.merge(next, ifNotAbove: .at(4)) == .superseded(.at(5)))
@@ -52,7 +52,7 @@ struct MergeTests {
         #expect(store.merge(next, ifNotAbove: .at(5)) == .identical)
     }
 
-    @Test("a version that comes again with another value is told apart, and the first stays (V2)")
+    @Test("a reused version with a different value is a conflict, and the first value stays (V2)")
     func reusedVersion() {
         let store = TestStore()
         let time = WallTime(milliseconds: 9000)
@@ -69,13 +69,14 @@ struct MergeTests {
             #expect(store.merge(other) == .conflictingValue, "\(other)")
             #expect(store.record("k") == first)
         }
-        // Owners let expired values shrink whenever they come by: the same value all the same.
+        // Owners turn expired values into tombstones at different times, so the tombstone counts as
+        // identical.
         var shrunk = first
         (shrunk.kind, shrunk.value) = (.tombstone, [])
         #expect(store.merge(shrunk) == .identical)
     }
 
-    @Test("every field comes back, also through a record that arrives encoded")
+    @Test("every field round-trips, also when the record is merged in encoded form")
     func fields() throws {
         let record = Record(
             key: Key((0...255).map(UInt8.init)), version: .at(77, 88),
@@ -99,12 +100,12 @@ struct MergeTests {
         #expect(other.digest(of: Partition(of: record.key)) != .empty)
     }
 
-    @Test("a record in the store may be the source of its own next version")
+    @Test("a merge may take its key and value from the record that it replaces")
     func aliasing() {
         let store = TestStore(segmentSize: 4096)
         let key: Key = "k"
         let hash = store.hash(key)
-        // Some have a segment of their own, which goes with its only record.
+        // A large value has a dedicated segment, which is freed when the record is replaced.
         for (index, length) in [100, 3000, 100, 5000, 100].enumerated() {
             let value = (0..<length).map { UInt8(truncatingIfNeeded: $0 &* 7) }
             store.merge(Record(key: key, version: .at(UInt64(index * 100 + 1)), value: value))
@@ -121,7 +122,7 @@ struct MergeTests {
         }
     }
 
-    @Test("removing by version takes out exactly that version")
+    @Test("a conditional remove applies only to the given version")
     func removal() {
         let store = TestStore()
         store.merge(Record(key: "k", version: .at(3), value: [1]))

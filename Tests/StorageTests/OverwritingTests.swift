@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("Records that are written over the old ones")
+@Suite("Overwriting records in place")
 struct OverwritingTests {
     private static let keys = (0..<300).map { Key("key-\($0)") }
 
@@ -18,7 +18,7 @@ struct OverwritingTests {
         }
     }
 
-    @Test("take no room, leave nothing dead, and are what a store has that never knew the old ones")
+    @Test("an in-place overwrite allocates nothing and leaves no dead bytes or old state")
     func inPlace() {
         let store = TestStore()
         Self.fill(store, 1...1)
@@ -32,11 +32,11 @@ struct OverwritingTests {
         for key in Self.keys {
             let partition = Partition(of: key)
             #expect(store.digest(of: partition) == fresh.digest(of: partition))
-            #expect(store.isRight(partition))
+            #expect(store.isConsistent(partition))
         }
     }
 
-    @Test("wait until no reader has the segment")
+    @Test("a record is not overwritten in place while a snapshot holds its segment")
     func snapshot() {
         let store = TestStore()
         Self.fill(store, 1...1)
@@ -52,7 +52,7 @@ struct OverwritingTests {
         #expect(store.scanned().allSatisfy { $0.version == .at(9) })
     }
 
-    @Test("may be made of the bytes of the old one, also where those move")
+    @Test("the new value may overlap the bytes of the old one, even if they move")
     func overlapping() {
         let store = TestStore()
         let key = Key("k")
@@ -60,7 +60,7 @@ struct OverwritingTests {
         let hash = store.hash(key)
         key.bytes.withUnsafeBytes { bytes in
             guard let stored = store.store.find(bytes, hash) else { return }
-            // The expiry takes the eight bytes that the value is shorter.
+            // The value shrinks by eight bytes and the expiry adds eight.
             _ = store.store.merge(
                 key: bytes, hash: hash, version: .at(2), expiry: WallTime(milliseconds: 7),
                 value: UnsafeRawBufferPointer(rebasing: stored.value[..<32]))
@@ -68,7 +68,7 @@ struct OverwritingTests {
         #expect(store.record(key)?.value == Array(0..<32))
     }
 
-    @Test("stay out of what an index for searches covers, and keep one from being made")
+    @Test("in-place overwrites postpone indexing and never touch indexed records")
     func index() throws {
         let store = TestStore()
         Self.fill(store, 1...1)
@@ -76,13 +76,13 @@ struct OverwritingTests {
             Self.fill(store, version...version)
             store.store.tickIndexing()
         }
-        #expect(store.store.nextToIndex() == nil, "it changes all the time")
+        #expect(store.store.nextToIndex() == nil, "the segments are never idle")
         for _ in 0..<11 { store.store.tickIndexing() }
         var indexed = 0
-        while let order = store.store.nextToIndex() {
-            let index = SearchIndex(parts: [[1]], covered: order.snapshot.tail)
-            #expect(store.attach(try #require(index), to: order))
-            indexed += order.snapshot.tail
+        while let job = store.store.nextToIndex() {
+            let index = SearchIndex(parts: [[1]], covered: job.snapshot.tail)
+            #expect(store.attach(try #require(index), to: job))
+            indexed += job.snapshot.tail
         }
         #expect(indexed > 0 && store.statistics.deadBytes == 0)
         store.merge(Self.record(0, 50))

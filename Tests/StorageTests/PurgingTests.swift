@@ -3,18 +3,18 @@ import Testing
 
 @testable import GrepvineStorage
 
-@Suite("What goes behind a fence")
+@Suite("Purging records behind the purge horizon")
 struct PurgingTests {
     private static let keys = (0..<1200).map { Key("{tag}key-\($0)") }
     private static let partition = Partition(of: keys[0])
 
-    /// A stamp some milliseconds into the store's time.
+    /// Returns the timestamp for a wall time in milliseconds.
     private static func at(_ milliseconds: Int64) -> HybridClock {
         HybridClock(WallTime(milliseconds: milliseconds))
     }
 
-    /// Key `number` is stamped with its number: every fourth is a tombstone, every fourth a value
-    /// that expires 500 ms later.
+    /// Returns a store in which key `number` has timestamp `number`. A quarter of the records are
+    /// tombstones, and another quarter expire 500 ms after their timestamp.
     private static func store(pageLines: Int = 2) -> TestStore {
         let store = TestStore(seed: 5, pageLines: pageLines)
         for (number, key) in keys.enumerated() {
@@ -31,47 +31,47 @@ struct PurgingTests {
     }
 
     @Test(
-        "tombstones and what has expired go, from the digest too, and nothing else does (T4)",
+        "a purge removes only tombstones and expired values, and updates the digest (T4)",
         arguments: [0, 1, 3, 500, 501, 777, 1198, 1199, 5000])
     func purges(_ milliseconds: Int64) {
         let store = Self.store()
         let stable = Self.at(milliseconds)
-        let kept = Self.keys.indices.filter { number in
+        let remaining = Self.keys.indices.filter { number in
             guard Int64(number) <= milliseconds else { return true }
             return number % 4 == 1 ? Int64(number) + 500 > milliseconds : number % 4 != 0
         }
         let purged = store.purge(Self.partition, behind: stable)
-        #expect(purged == Self.keys.count - kept.count)
+        #expect(purged == Self.keys.count - remaining.count)
         let found = Self.keys.indices.filter { store.record(Self.keys[$0]) != nil }
-        #expect(found == kept)
+        #expect(found == remaining)
         let fresh = TestStore(seed: 5)
-        for number in kept {
+        for number in remaining {
             if let record = store.record(Self.keys[number]) { fresh.merge(record) }
         }
         #expect(store.digest(of: Self.partition) == fresh.digest(of: Self.partition))
-        #expect(store.keys(in: Self.partition) == kept.count)
-        #expect(store.isRight(Self.partition))
+        #expect(store.keys(in: Self.partition) == remaining.count)
+        #expect(store.isConsistent(Self.partition))
         #expect(store.purge(Self.partition, behind: stable) == 0)
     }
 
     @Test(
-        "an expired value that became a tombstone goes as soon as it would have, not earlier (A3)")
-    func buried() {
-        let (walked, lazy) = (Self.store(), Self.store())
-        while walked.store.expire(budget: 4096, now: WallTime(milliseconds: 9999)) > 0 {}
-        #expect(walked.statistics.tombstones > lazy.statistics.tombstones)
-        #expect(walked.digest(of: Self.partition) == lazy.digest(of: Self.partition))
+        "an expired value is purged at the same time whether or not it is a tombstone (A3)")
+    func expiredTombstones() {
+        let (eager, lazy) = (Self.store(), Self.store())
+        while eager.store.expire(budget: 4096, now: WallTime(milliseconds: 9999)) > 0 {}
+        #expect(eager.statistics.tombstones > lazy.statistics.tombstones)
+        #expect(eager.digest(of: Self.partition) == lazy.digest(of: Self.partition))
         for milliseconds in stride(from: Int64(0), through: 2000, by: 100) {
             let stable = Self.at(milliseconds)
-            let purged = walked.purge(Self.partition, behind: stable)
+            let purged = eager.purge(Self.partition, behind: stable)
             #expect(purged == lazy.purge(Self.partition, behind: stable))
-            #expect(walked.digest(of: Self.partition) == lazy.digest(of: Self.partition))
+            #expect(eager.digest(of: Self.partition) == lazy.digest(of: Self.partition))
         }
-        #expect(walked.statistics.tombstones == 0)
-        #expect(walked.liveKeys == 600)
+        #expect(eager.statistics.tombstones == 0)
+        #expect(eager.liveKeys == 600)
     }
 
-    @Test("the store knows how far the next fence must reach")
+    @Test("the store reports the earliest horizon at which a record can be purged")
     func earliest() {
         let store = Self.store()
         #expect(store.earliestPurge(in: Self.partition) == Self.at(0))
@@ -83,20 +83,20 @@ struct PurgingTests {
         #expect(store.earliestPurge(in: other) == nil)
     }
 
-    @Test("everything up to a stamp is forgotten, and the sum up to one is that of those records")
-    func forgets() {
+    @Test("a digest up to a timestamp covers exactly the records that a discard removes")
+    func discards() {
         let store = Self.store()
         let sum = store.digest(of: Self.partition, upTo: Self.at(700))
         let early = TestStore(seed: 5)
         for key in Self.keys[...700] { if let record = store.record(key) { early.merge(record) } }
         #expect(sum == early.digest(of: Self.partition))
-        #expect(store.forget(Self.partition, upTo: Self.at(700)) == 701)
+        #expect(store.discard(Self.partition, upTo: Self.at(700)) == 701)
         #expect(store.digest(of: Self.partition, upTo: Self.at(700)) == .empty)
         #expect(store.keys(in: Self.partition) == 499)
-        #expect(store.isRight(Self.partition))
+        #expect(store.isConsistent(Self.partition))
     }
 
-    @Test("the index gives back what it took for keys that went, and still finds the others")
+    @Test("the key index shrinks after a purge and still finds the remaining keys")
     func index() {
         let store = Self.store(pageLines: 32)
         let full = store.statistics.indexBytes
@@ -104,23 +104,23 @@ struct PurgingTests {
             store.merge(.tombstone(key, Version(clock: Self.at(2000 + Int64(number)), origin: 1)))
         }
         #expect(store.statistics.indexBytes == full)
-        let walk = store.store.scan(in: Self.partition, limit: 100) { _ in true }
+        let cursor = store.store.scan(in: Self.partition, limit: 100) { _ in true }
         _ = store.purge(Self.partition, behind: Self.at(5000))
         #expect(store.statistics.indexBytes < full - 1200 * 7)
         let left = Self.keys.filter { store.record($0) != nil }
         #expect(left == [2, 3, 6, 7, 10, 11, 14, 15, 18, 19].map { Self.keys[$0] })
-        // Who was half through sees each key that is left once at most.
+        // A scan that began before the purge sees each remaining key at most once.
         var seen: [Key] = []
-        _ = store.store.scan(from: walk ?? 0, in: Self.partition) { record in
+        _ = store.store.scan(from: cursor ?? 0, in: Self.partition) { record in
             seen.append(Key(Array(record.key)))
             return true
         }
         #expect(Set(seen).count == seen.count && Set(seen).isSubset(of: left))
         for key in Self.keys { store.merge(Record(key: key, version: .at(1 << 40))) }
-        #expect(store.liveKeys == Self.keys.count && store.isRight(Self.partition))
+        #expect(store.liveKeys == Self.keys.count && store.isConsistent(Self.partition))
     }
 
-    @Test("memory of what was purged is used again")
+    @Test("the memory of purged records is reused")
     func memory() {
         let store = TestStore(seed: 5)
         for round in 0..<60 {

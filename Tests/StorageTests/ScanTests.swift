@@ -5,7 +5,7 @@ import Testing
 @Suite("Scanning a store")
 struct ScanTests {
     @Test(
-        "finds what stays exactly once while the index grows and records move",
+        "a scan returns each surviving key once while the index grows and records move",
         arguments: ["", "{tag}"], [UInt64.max, 0xff << 46 | 0x3] as [UInt64])
     func growing(prefix: String, hashMask: UInt64) {
         let store = TestStore(seed: 5, hashMask: hashMask)
@@ -39,7 +39,7 @@ struct ScanTests {
         #expect(found.values.allSatisfy { $0 == 1 })
     }
 
-    @Test("of one partition finds that partition, and together they find all in hash order")
+    @Test("per-partition scans concatenate to the full scan, in hash order")
     func partitions() {
         let store = TestStore()
         let keys = (0..<2000).map { Key("key-\($0)") }
@@ -57,7 +57,7 @@ struct ScanTests {
         #expect(hashes == hashes.sorted())
     }
 
-    @Test("of an empty store ends at once, from any cursor")
+    @Test("a scan of an empty store ends immediately from any cursor")
     func empty() {
         let store = TestStore()
         for cursor in [0, 1, 1 << 54, UInt64.max] {

@@ -12,7 +12,7 @@ struct SnapshotTests {
             key: keys[key], version: .at(version), contentType: .text, value: Array(value.utf8))
     }
 
-    @Test("hold one moment while other threads read them and the store goes on")
+    @Test("a snapshot stays unchanged for other threads while the store is modified")
     func concurrent() async {
         let store = TestStore(segmentSize: 4096)
         await withTaskGroup(of: Bool.self) { group in
@@ -30,7 +30,7 @@ struct SnapshotTests {
         }
     }
 
-    @Test("can be read in steps, each from where the last one stopped")
+    @Test("a snapshot can be read incrementally from a saved position")
     func steps() throws {
         let store = TestStore(segmentSize: 1 << 16)
         for version in 1...2 as ClosedRange<UInt64> {
@@ -51,10 +51,10 @@ struct SnapshotTests {
         #expect(position == segment.tail)
     }
 
-    @Test("values have readable bytes behind them")
+    @Test("every value is followed by readable padding")
     func padding() {
         let store = TestStore(segmentSize: 4096)
-        // Records of 56 bytes fill a segment to within less than one.
+        // Small records fill each segment until no further record fits.
         for number in 0..<500 {
             store.merge(Record(key: Key("\(1000 + number)"), version: .at(1), value: [1, 2, 3]))
         }

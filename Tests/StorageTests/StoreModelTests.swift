@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-/// What a store should be: the highest version of each key.
+/// A reference model of a store: a dictionary with the highest version of each key.
 private struct Model {
     var records: [Key: Record] = [:]
 
@@ -15,8 +15,8 @@ private struct Model {
         return .accepted
     }
 
-    /// Expired values as the tombstones that they stand for; readers see no difference.
-    static func settled(_ record: Record, _ now: WallTime) -> Record {
+    /// Replaces an expired value by the equivalent tombstone. Readers cannot tell them apart.
+    static func normalized(_ record: Record, _ now: WallTime) -> Record {
         guard record.kind == .value, record.isExpired(at: now) else { return record }
         var tombstone = record
         tombstone.kind = .tombstone
@@ -24,8 +24,8 @@ private struct Model {
         return tombstone
     }
 
-    func settled(_ now: WallTime) -> [Record] {
-        records.values.map { Self.settled($0, now) }.byKey
+    func normalized(_ now: WallTime) -> [Record] {
+        records.values.map { Self.normalized($0, now) }.byKey
     }
 
     func digest(of partition: Partition) -> PartitionDigest {
@@ -37,13 +37,15 @@ private struct Model {
     }
 }
 
-@Suite("A store beside a dictionary")
+@Suite("Store against a dictionary model")
 struct StoreModelTests {
-    @Test("no sequence of operations tells them apart", arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(
+        "the store agrees with the model on random sequences of operations",
+        arguments: 1...6 as ClosedRange<UInt64>)
     func random(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
-        // Odd seeds: keys with a common tag, so that one partition has them all. Every third: bad
-        // hashes, so that pages overflow.
+        // Odd seeds use a common hash tag, so that all keys share a partition. Every third seed
+        // uses colliding hashes, so that pages overflow.
         let keys = (0..<400).map { Key(seed % 2 == 1 ? "{tag}\($0)" : "key-\($0)") }
         let store = TestStore(
             seed: seed, hashMask: seed % 3 == 0 ? ~0xffff_ffff_fff0 : .max)
@@ -58,8 +60,8 @@ struct StoreModelTests {
                 #expect(store.merge(record) == model.merge(record))
             case 80..<88:
                 let key = keys.randomElement(using: &generator) ?? "none"
-                let found = store.record(key).map { Model.settled($0, now) }
-                #expect(found == model.records[key].map { Model.settled($0, now) })
+                let found = store.record(key).map { Model.normalized($0, now) }
+                #expect(found == model.records[key].map { Model.normalized($0, now) })
             case 88..<92:
                 guard let record = model.records.values.map(\.version).max() else { continue }
                 let key = model.records.first { $0.value.version == record }?.key ?? "none"
@@ -72,13 +74,13 @@ struct StoreModelTests {
                 let snapshots = store.snapshot()
                 pinned = (snapshots, snapshots.records.byKey)
                 #expect(
-                    pinned.records.map { Model.settled($0, now) } == model.settled(now))
+                    pinned.records.map { Model.normalized($0, now) } == model.normalized(now))
             }
             if step % 1000 == 999 { Self.compare(store, model, now) }
         }
         store.store.expire(budget: .max, now: now)
-        #expect(store.scanned().byKey == model.settled(now))
-        #expect(store.liveKeys == model.settled(now).count { $0.kind == .value })
+        #expect(store.scanned().byKey == model.normalized(now))
+        #expect(store.liveKeys == model.normalized(now).count { $0.kind == .value })
         store.store.removeAll()
         #expect(store.scanned().isEmpty && store.snapshot().isEmpty)
         #expect(store.statistics.liveBytes == 0 && store.statistics.deadBytes == 0)
@@ -88,8 +90,8 @@ struct StoreModelTests {
         _ keys: [Key], _ step: Int, _ now: WallTime, _ generator: inout SeededGenerator
     ) -> Record {
         let key = keys.randomElement(using: &generator) ?? "none"
-        // Often older than what is stored, sometimes equal; one origin per step, so that a version
-        // names one value.
+        // The clock is often below the stored one and sometimes equal. Each step has its own
+        // origin, so that a version identifies one value.
         let clock = UInt64.random(in: 0..<UInt64(step / 4 + 2), using: &generator)
         let version = Version.at(clock, UInt64(step))
         switch UInt64.random(in: 0..<10, using: &generator) {
@@ -114,7 +116,7 @@ struct StoreModelTests {
         _ store: TestStore, _ model: Model, _ now: WallTime
     ) {
         let found = store.scanned()
-        #expect(found.map { Model.settled($0, now) }.byKey == model.settled(now))
+        #expect(found.map { Model.normalized($0, now) }.byKey == model.normalized(now))
         let statistics = store.statistics
         #expect(statistics.liveKeys == found.count { $0.kind == .value })
         #expect(statistics.tombstones == found.count { $0.kind == .tombstone })

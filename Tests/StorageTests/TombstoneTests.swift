@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-/// What tombstones may take of a store's memory.
-@Suite("The room of tombstones")
+/// Tests how much of a store's memory tombstones may use.
+@Suite("Memory used by tombstones")
 struct TombstoneTests {
     private static let limit = 1 << 20
 
@@ -16,7 +16,7 @@ struct TombstoneTests {
             key: Key("key-\(number)"), version: .at(1), value: Array(repeating: 5, count: length))
     }
 
-    /// Deletes keys that never were until `isEnough`; returns how many.
+    /// Deletes nonexistent keys until `isEnough` returns true, and returns their number.
     private static func delete(_ store: TestStore, until isEnough: (TestStore) -> Bool) -> Int {
         var number = 0
         while !isEnough(store), number < 100_000 {
@@ -26,7 +26,7 @@ struct TombstoneTests {
         return number
     }
 
-    @Test("they are counted in bytes as they come, go and are replaced")
+    @Test("tombstone bytes are tracked through deletes, expiry and overwrites")
     func bytes() {
         let store = Self.store()
         let empty = store.store.tombstoneBytes
@@ -41,11 +41,11 @@ struct TombstoneTests {
         #expect(store.statistics.tombstones == 2 && store.statistics.tombstoneBytes == 72)
         store.merge(Record(key: "a", version: .at(4)))
         #expect(store.statistics.tombstoneBytes == 40)
-        for partition in Partition.all { #expect(store.isRight(partition)) }
+        for partition in Partition.all { #expect(store.isConsistent(partition)) }
     }
 
-    @Test("they are too many by bytes, sooner when live data needs the room")
-    func crowding() {
+    @Test("tombstone pressure depends on bytes and rises sooner in a full store")
+    func pressure() {
         let idle = Self.store()
         let few = Self.delete(idle) { $0.store.tombstonePressure > .none }
         let many = few + Self.delete(idle) { $0.store.tombstonePressure == .critical }
@@ -57,7 +57,7 @@ struct TombstoneTests {
         #expect(Self.delete(full) { $0.store.tombstonePressure == .critical } < few)
     }
 
-    @Test("an eviction makes room by itself, so that only their own bytes count there")
+    @Test("with eviction enabled, only tombstone bytes count towards tombstone pressure")
     func evicting() {
         let store = Self.store(evicts: true)
         for number in 0..<5000 { store.merge(Self.record(number)) }
@@ -65,33 +65,33 @@ struct TombstoneTests {
         #expect(few * 60 > Self.limit / 32)
     }
 
-    @Test("live data has the same room beside a thirty-second of the limit in tombstones")
-    func room() {
+    @Test("tombstones of 1/32 of the limit barely reduce the capacity for live data")
+    func liveCapacity() {
         func fill(_ store: TestStore) -> Int {
             var number = 0
             while store.merge(Self.record(number)) == .accepted { number += 1 }
             return number
         }
-        let (empty, littered) = (Self.store(), Self.store())
-        _ = Self.delete(littered) { $0.statistics.tombstoneBytes > Self.limit / 32 }
-        let most = fill(empty)
-        #expect(fill(littered) >= most * 97 / 100)
+        let (empty, withTombstones) = (Self.store(), Self.store())
+        _ = Self.delete(withTombstones) { $0.statistics.tombstoneBytes > Self.limit / 32 }
+        let capacity = fill(empty)
+        #expect(fill(withTombstones) >= capacity * 97 / 100)
     }
 
-    @Test("all records are looked at for expired values while an eighth of the limit is written")
+    @Test("the expiry budget covers all records once per 1/8 of the limit written")
     func expiring() {
         let store = Self.store()
-        let least = store.store.expiryBudget()
+        let baseBudget = store.store.expiryBudget()
         var number = 0
         while store.statistics.liveBytes < Self.limit / 8 {
             store.merge(Self.record(number))
             number += 1
         }
-        #expect(store.store.expiryBudget() >= least + number)
-        #expect(store.store.expiryBudget() == least)
+        #expect(store.store.expiryBudget() >= baseBudget + number)
+        #expect(store.store.expiryBudget() == baseBudget)
     }
 
-    @Test("what a key costs is told of those that live, not of what is left of others")
+    @Test("the bytes-per-key statistic counts only live keys")
     func cost() {
         let store = Self.store()
         for number in 0..<1000 { store.merge(Self.record(number)) }

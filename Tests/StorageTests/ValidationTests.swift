@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@Suite("Records from outside")
+@Suite("Validation of encoded records")
 struct ValidationTests {
     static let records = [
         Record(key: "k", version: .at(1)),
@@ -29,26 +29,26 @@ struct ValidationTests {
         }
     }
 
-    /// What a decoder that sees exactly these bytes makes of them. They lie at the end of their
-    /// allocation and at an odd address, so that a sanitizer sees a step too far.
+    /// Decodes a copy of `bytes` placed at an odd address and at the end of its allocation, so that
+    /// a sanitizer detects any over-read.
     private static func decoded(_ bytes: some Collection<UInt8>, checkingCRC: Bool) -> Record? {
         let memory = UnsafeMutableRawBufferPointer.allocate(
             byteCount: bytes.count + 1, alignment: 16)
         defer { memory.deallocate() }
-        let place = UnsafeMutableRawBufferPointer(rebasing: memory[1...])
-        place.copyBytes(from: bytes)
-        return RecordView.validated(UnsafeRawBufferPointer(place), checkingCRC: checkingCRC)?
+        let buffer = UnsafeMutableRawBufferPointer(rebasing: memory[1...])
+        buffer.copyBytes(from: bytes)
+        return RecordView.validated(UnsafeRawBufferPointer(buffer), checkingCRC: checkingCRC)?
             .record
     }
 
-    @Test("come back as they were written, with other bytes behind them too", arguments: records)
+    @Test("a record round-trips, also with trailing bytes", arguments: records)
     func roundTrip(record: Record) {
         let bytes = Self.encoded(record)
         #expect(Self.decoded(bytes, checkingCRC: true) == record)
         #expect(Self.decoded(bytes + [1, 2, 3], checkingCRC: true) == record)
     }
 
-    @Test("are refused when anything is cut off", arguments: records)
+    @Test("a truncated record is rejected", arguments: records)
     func prefixes(record: Record) {
         let bytes = Self.encoded(record)
         for length in 0..<bytes.count {
@@ -56,7 +56,7 @@ struct ValidationTests {
         }
     }
 
-    @Test("are refused when any bit is flipped", arguments: records)
+    @Test("a record with any bit flipped is rejected", arguments: records)
     func corruption(record: Record) {
         let bytes = Self.encoded(record)
         for position in bytes.indices {
@@ -64,13 +64,14 @@ struct ValidationTests {
                 var corrupt = bytes
                 corrupt[position] ^= 1 << UInt8(bit)
                 #expect(Self.decoded(corrupt, checkingCRC: true) == nil)
-                // Without the checksum some pass, but none reads past its end.
+                // Without the checksum some corrupt records are accepted, but none causes an
+                // over-read.
                 _ = Self.decoded(corrupt, checkingCRC: false)
             }
         }
     }
 
-    @Test("are refused when any byte is replaced by any other")
+    @Test("a record with any byte replaced is rejected")
     func replacement() {
         let bytes = Self.encoded(Self.records[3])
         for position in bytes.indices {
@@ -82,7 +83,7 @@ struct ValidationTests {
         }
     }
 
-    @Test("a checksum that fits does not excuse fields that do not")
+    @Test("inconsistent fields are rejected even without the checksum")
     func fields() {
         let record = Self.records[1]
         let bytes = Self.encoded(record)
@@ -90,10 +91,10 @@ struct ValidationTests {
         let end = value + record.value.count
         let flags = bytes[RecordLayout.flags + 1]
         let wrong: [(position: Int, byte: UInt8)] = [
-            // A tombstone with a value; the head of a record; a flag that there is not.
+            // A tombstone with a value, a stub, and an unknown flag.
             (RecordLayout.flags + 1, flags | 1 << 2), (RecordLayout.flags + 1, flags | 1 << 4),
             (RecordLayout.flags + 1, flags | 1 << 5),
-            // An expiry that is there and not told of, and one before time.
+            // An expiry without its flag, and a negative expiry.
             (RecordLayout.flags + 1, flags & ~(1 << 3)), (value - 1, 0x80),
             (RecordLayout.flags, bytes[RecordLayout.flags] ^ 1),
             (RecordLayout.valueLength + 3, 0xff), (RecordLayout.keyLength, 0), (end, 0),
@@ -106,13 +107,13 @@ struct ValidationTests {
         }
     }
 
-    @Test("random bytes are no records")
+    @Test("random bytes are rejected")
     func noise() {
         var generator = SeededGenerator(seed: 11)
         for _ in 0..<20_000 {
             let length = Int.random(in: 0..<120, using: &generator)
             let bytes = (0..<length).map { _ in
-                // Small numbers make plausible lengths.
+                // Small byte values make plausible length fields.
                 UInt8.random(in: 0...(length % 2 == 0 ? 3 : 255), using: &generator)
             }
             #expect(Self.decoded(bytes, checkingCRC: true) == nil)

@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    @Test("compressible bodies shrink and come back, one stream for many")
+    @Test("compressible bodies shrink and round-trip through one reused compressor")
     func roundTrip() throws {
         let compressor = BodyCompressor()
         let decompressor = BodyDecompressor()
@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    @Test("small bodies and noise are left alone")
+    @Test("small and incompressible bodies are not compressed")
     func leftAlone() {
         var generator = SeededGenerator(seed: 5)
         #expect(compressed([UInt8](repeating: 0, count: 1023)) == nil)
@@ -42,7 +42,7 @@ import Testing
             compressed((0..<5000).map { _ in UInt8.random(in: 0...255, using: &generator) }) == nil)
     }
 
-    @Test("a frame says whether its body is compressed")
+    @Test("a frame flag marks a compressed body")
     func frames() {
         var buffer = IOBuffer()
         let compressor = BodyCompressor()
@@ -60,7 +60,7 @@ import Testing
         #expect((try? inflated(Array(body))) == text)
     }
 
-    @Test("a declared size is checked before it is reserved")
+    @Test("the declared size is checked before memory is allocated")
     func declaredSize() throws {
         let decompressor = BodyDecompressor()
         let bomb: [UInt8] = [0xff, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 60)
@@ -76,8 +76,8 @@ import Testing
         #expect(decompressor.capacity == 0)
     }
 
-    @Test("cut, padded, damaged and wrongly sized data is refused")
-    func damage() throws {
+    @Test("truncated, padded, corrupt and wrongly sized data is rejected")
+    func corruption() throws {
         let small = try #require(compressed(text))
         #expect(throws: DecompressionError.truncated) { try inflated([1, 2, 3]) }
         for end in 4..<small.count {
@@ -87,13 +87,13 @@ import Testing
         var longer = small
         longer[0] &+= 1
         #expect(throws: DecompressionError.corrupt) { try inflated(longer) }
-        Hostile.corruptions(of: small) { damaged in
-            let result = try? inflated(Array(damaged), limit: 1 << 16)
+        Hostile.corruptions(of: small) { corrupt in
+            let result = try? inflated(Array(corrupt), limit: 1 << 16)
             #expect(result == nil || result == text)
         }
     }
 
-    @Test("random bytes inflate to what they declare or not at all")
+    @Test("random bytes are rejected or decompress within the limit")
     func random() throws {
         let decompressor = BodyDecompressor()
         let small = try #require(compressed(text))

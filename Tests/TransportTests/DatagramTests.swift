@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct DatagramTests {
     @Test(
-        "a batch larger than one system call arrives whole, from the sender's address",
+        "a batch that needs several system calls arrives complete, with the sender's address",
         arguments: Loopback.hosts)
     func batches(_ host: String) throws {
         let sender = try DatagramSocket(Address(host: host, port: 0))
@@ -30,7 +30,7 @@ import Testing
     }
 
     @Test(
-        "an IPv6 socket for any address reaches an IPv4 peer, which is known by its IPv4 address",
+        "a dual-stack socket reaches an IPv4 peer and reports its IPv4 address",
         .enabled(if: Loopback.hasIPv6))
     func dualStack() throws {
         let any = try DatagramSocket(Address(host: "::", port: 0))
@@ -52,7 +52,7 @@ import Testing
 
     @Test("UDP may use the port that TCP listens on; a second UDP socket may not")
     func samePort() throws {
-        // An address of its own, so that no other test holds this port for UDP.
+        // Use a dedicated loopback address, so that no other test holds this UDP port.
         let listener = try Listener(Address(host: "127.78.0.1", port: 0))
         let datagrams = try DatagramSocket(listener.local.address)
         #expect(datagrams.local.port == listener.local.port)

@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test("a frame comes back as it was, also with another one behind it")
+    @Test("a frame round-trips, also when another frame follows it")
     func roundTrip() throws {
         let bytes = FrameEncoder.encode(Self.header, body: Array("a body".utf8))
         let (header, body, length) = try #require(frame(bytes + Self.corpus[2]))
@@ -46,12 +46,12 @@ import Testing
         #expect(bytes[40] == 1 && bytes[48] == 2 && bytes[56] == 3 && bytes[64] == 0xaa)
     }
 
-    @Test("a frame cut anywhere asks for more, and says for how much once it knows")
+    @Test("a truncated frame asks for more bytes, with the total once the length is known")
     func prefixes() {
         for bytes in Self.corpus {
             Hostile.prefixes(of: bytes) { prefix in
                 guard case .needMore(let total) = FrameDecoder().decode(.init(prefix)) else {
-                    Issue.record("a prefix of \(prefix.count) bytes is no frame")
+                    Issue.record("a prefix of \(prefix.count) bytes did not ask for more")
                     return
                 }
                 #expect(total > prefix.count && total <= bytes.count)
@@ -60,18 +60,18 @@ import Testing
         }
     }
 
-    @Test("no single damaged byte gets through")
+    @Test("a frame with any corrupt byte is not accepted")
     func corruption() {
         for bytes in Self.corpus {
-            Hostile.corruptions(of: bytes) { damaged in
-                if case .frame = FrameDecoder().decode(.init(damaged)) {
-                    Issue.record("a damaged frame was taken")
+            Hostile.corruptions(of: bytes) { corrupt in
+                if case .frame = FrameDecoder().decode(.init(corrupt)) {
+                    Issue.record("a corrupt frame was accepted")
                 }
             }
         }
     }
 
-    @Test("lengths are judged before anything is waited for")
+    @Test("an invalid length, version or flag is rejected without waiting for more bytes")
     func lengths() {
         func decode(_ bytes: [UInt8]) -> FrameDecodeResult {
             bytes.withUnsafeBytes { FrameDecoder(limit: 1000).decode($0) }
@@ -94,7 +94,7 @@ import Testing
         #expect(isInvalid(decode(other), .reservedBits))
     }
 
-    @Test("random bytes are a frame only if they are one")
+    @Test("decoding random bytes reports only lengths that are in bounds")
     func random() {
         Hostile.random(seed: 1, corpus: Self.corpus) { bytes in
             switch FrameDecoder(limit: 4096).decode(.init(bytes)) {
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    @Test("a frame built in place or of two parts equals one built at once")
+    @Test("a frame built in place or from two parts equals one encoded in one call")
     func parts() {
         let whole = FrameEncoder.encode(Self.header, body: [1, 2, 3, 4])
         var buffer = IOBuffer()

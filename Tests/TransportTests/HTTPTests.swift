@@ -24,7 +24,7 @@ import Testing
         return error.status
     }
 
-    @Test("a request is read with its parts, and what follows it stays")
+    @Test("a request is parsed into its parts without consuming the next request")
     func parts() throws {
         let get = try #require(request(Self.get + Self.put))
         #expect(get.method == "GET" && get.path == "/readyz" && get.keepsAlive && !get.isHead)
@@ -46,7 +46,7 @@ import Testing
         #expect(absolute.path == "/livez" && absolute.query == nil)
     }
 
-    @Test("a request cut anywhere asks for more, also for a body that is held back")
+    @Test("a truncated request asks for more bytes, also with Expect: 100-continue")
     func prefixes() {
         for bytes in Self.corpus {
             Hostile.prefixes(of: bytes) { prefix in
@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test(
-        "what two servers could read differently is refused",
+        "malformed or ambiguous requests that allow request smuggling are rejected",
         arguments: [
             (
                 "GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n"
@@ -98,11 +98,11 @@ import Testing
             ("GET / HTTP/1.1\r\nHost: a\r\n: b\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nExpect: more\r\n\r\n", 417),
         ])
-    func refused(_ text: String, _ expected: Int) {
+    func rejected(_ text: String, _ expected: Int) {
         #expect(status(text) == expected)
     }
 
-    @Test("the head and the number of headers are bounded, also while they arrive")
+    @Test("head size, header count and body size are limited, also for incomplete requests")
     func limits() {
         #expect(status(String(repeating: "a", count: 16 << 10)) == 431)
         let many = (0..<100).map { "X-\($0): 1\r\n" }.joined()
@@ -114,16 +114,20 @@ import Testing
         #expect(decode(Self.put, limits: HTTPLimits(maxBodySize: 5)) == decode(Self.put))
     }
 
-    @Test("damaged bytes and noise are answered within the input")
+    @Test("decoding corrupt or random bytes stays within the input")
     func hostile() {
         func check(_ bytes: UnsafeMutableRawBufferPointer) {
             switch HTTPRequestDecoder(limits: HTTPLimits(maxBodySize: 4096)).decode(.init(bytes)) {
             case .request(let request):
-                if request.length > bytes.count { Issue.record("beyond the end") }
+                if request.length > bytes.count {
+                    Issue.record("the request extends past the input")
+                }
                 _ = request.pathSegments
                 _ = request.parameters
             case .needMore(let total, _):
-                if total <= bytes.count { Issue.record("asks for what is there") }
+                if total <= bytes.count {
+                    Issue.record("the decoder asks for bytes that it already has")
+                }
             case .invalid(let error):
                 if !(400..<600).contains(error.status) { Issue.record("status \(error.status)") }
             }
@@ -141,7 +145,7 @@ import Testing
     }
 
     @Test("a response has its status, headers, length and body; HEAD leaves the body out")
-    func whole() {
+    func fixedLength() {
         let head = "HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 3\r\n"
         #expect(
             written {
@@ -156,7 +160,7 @@ import Testing
             } == head + "connection: close\r\n\r\n")
     }
 
-    @Test("a body without a length goes out in chunks, and 204 has neither")
+    @Test("a body of unknown length is chunked, and a 204 has neither length nor chunks")
     func chunks() {
         let text = written { buffer in
             buffer.appendHTTPHead(status: 200, bodyLength: nil, keepsAlive: true)
@@ -172,7 +176,7 @@ import Testing
                 == "HTTP/1.1 204 No Content\r\n\r\n")
     }
 
-    @Test("a header cannot end its line")
+    @Test("CRLF in a header value cannot inject another header")
     func injection() {
         let text = written {
             $0.appendHTTPHead(

@@ -1,15 +1,16 @@
 import Glibc
 import GrepvineDistCore
 
-/// Bytes that no honest peer sends, for decoders that must survive them.
+/// Generators of truncated, corrupt and random input for fuzzing decoders.
 enum Hostile {
-    /// How many random buffers each decoder gets; `GREPVINE_FUZZ` sets another number.
+    /// The number of random buffers per decoder. `GREPVINE_FUZZ` overrides the default.
     static let rounds: Int = {
         guard let text = getenv("GREPVINE_FUZZ") else { return 20_000 }
         return Int(String(cString: text)) ?? 20_000
     }()
 
-    /// Copies `bytes` into a block of exactly their size, so that a sanitizer sees one step beyond.
+    /// Copies `bytes` into an allocation of exactly their size, so that a sanitizer detects any
+    /// over-read.
     static func withExactCopy<Result>(
         _ bytes: ArraySlice<UInt8>, _ body: (UnsafeMutableRawBufferPointer) throws -> Result
     ) rethrows -> Result {
@@ -19,15 +20,15 @@ enum Hostile {
         return try body(block)
     }
 
-    /// Every proper prefix of `bytes`, the empty one first.
+    /// Calls `body` with every proper prefix of `bytes`, starting with the empty one.
     static func prefixes(of bytes: [UInt8], _ body: (UnsafeMutableRawBufferPointer) throws -> Void)
         rethrows
     {
         for end in bytes.indices { try withExactCopy(bytes[..<end], body) }
     }
 
-    /// `bytes` with each single byte replaced by a few others: one bit off, its complement, and
-    /// the bytes that mean something to the protocols.
+    /// Calls `body` with copies of `bytes` in which one byte is replaced: by a one-bit flip, by its
+    /// complement, or by a byte that is significant in the protocols.
     static func corruptions(
         of bytes: [UInt8], _ body: (UnsafeMutableRawBufferPointer) throws -> Void
     ) rethrows {
@@ -39,15 +40,15 @@ enum Hostile {
             ]
             others.remove(original)
             for other in others.sorted() {
-                var damaged = bytes
-                damaged[index] = other
-                try withExactCopy(damaged[...], body)
+                var corrupt = bytes
+                corrupt[index] = other
+                try withExactCopy(corrupt[...], body)
             }
         }
     }
 
-    /// `rounds` buffers of up to 256 bytes: half of them noise, half of them pieces of the corpus
-    /// with a few bytes replaced. The block is reused.
+    /// Calls `body` with `rounds` buffers of up to 256 bytes. Half are random, and half are
+    /// prefixes of corpus entries with a few bytes replaced. The buffer is reused between calls.
     static func random(
         seed: UInt64, corpus: [[UInt8]], _ body: (UnsafeMutableRawBufferPointer) throws -> Void
     ) rethrows {

@@ -3,14 +3,14 @@ import Testing
 @testable import GrepvineTransport
 
 @Suite struct IOBufferTests {
-    @Test("what is appended is read in order while pieces are consumed, across growth and moves")
+    @Test("appended bytes are read in order across partial reads, growth and moves")
     func orderIsKept() {
         var buffer = IOBuffer()
         var expected: [UInt8] = []
         for round in 0..<200 {
-            let piece = [UInt8](repeating: UInt8(round), count: round * 7 % 97)
-            buffer.append(piece)
-            expected += piece
+            let chunk = [UInt8](repeating: UInt8(round), count: round * 7 % 97)
+            buffer.append(chunk)
+            expected += chunk
             let amount = min(expected.count, round * 5 % 71)
             #expect(Array(buffer.readable.prefix(amount)) == Array(expected.prefix(amount)))
             buffer.consume(amount)
@@ -20,7 +20,7 @@ import Testing
         #expect(buffer.count == expected.count)
     }
 
-    @Test("a steady flow does not grow the block")
+    @Test("steady appending and consuming does not grow the buffer")
     func steadyFlow() {
         var buffer = IOBuffer(capacity: 1024)
         let capacity = buffer.capacity
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test(
-        "decimals are written as Swift writes them",
+        "integers are formatted like Swift's String(_:)",
         arguments: [0, 9, 10, -1, 99, 100, -1000, 1_234_567_890, .max, .min, 999_999, 1_000_000]
             as [Int64])
     func decimals(_ number: Int64) {
@@ -41,12 +41,12 @@ import Testing
         #expect(String(decoding: buffer.bytes, as: UTF8.self) == String(number))
     }
 
-    @Test("prepare and commit, truncate, bytes and text")
-    func pieces() {
+    @Test("prepare, commit, append and truncate produce the expected bytes")
+    func basicOperations() {
         var buffer = IOBuffer()
-        let room = buffer.prepare(5)
-        #expect(room.count >= 5)
-        room.copyBytes(from: Array("hello".utf8))
+        let writable = buffer.prepare(5)
+        #expect(writable.count >= 5)
+        writable.copyBytes(from: Array("hello".utf8))
         buffer.commit(5)
         buffer.append(UInt8(ascii: "!"))
         buffer.append(", static")
@@ -57,7 +57,7 @@ import Testing
         #expect(String(decoding: buffer.bytes, as: UTF8.self) == "ello")
     }
 
-    @Test("shrinking frees an empty block only, and only a large one")
+    @Test("shrink frees the storage only if the buffer is empty and large")
     func shrinking() {
         var buffer = IOBuffer()
         buffer.append([UInt8](repeating: 1, count: 5000))

@@ -10,7 +10,7 @@ struct JSONTests {
     }
 
     @Test(
-        "texts become values",
+        "valid JSON decodes to the expected value",
         arguments: [
             ("null", JSONValue.null), (" true ", .bool(true)), ("\tfalse\r\n", .bool(false)),
             ("0", .number(0)), ("-0.5e+2", .number(-50)), ("1E3", .number(1000)),
@@ -28,7 +28,7 @@ struct JSONTests {
     }
 
     @Test(
-        "what is no JSON says where and why",
+        "invalid JSON is rejected with an offset and a reason",
         arguments: [
             ("", 0, "expected a value"), ("nul", 0, "expected a value"),
             ("01", 1, "unexpected characters after the value"), ("1.", 2, "expected a value"),
@@ -54,7 +54,7 @@ struct JSONTests {
         }
     }
 
-    @Test("text that is not UTF-8 and nesting without end are refused")
+    @Test("invalid UTF-8 and excessive nesting are rejected")
     func bounds() {
         #expect(throws: JSONError(reason: "string is not valid UTF-8", offset: 3)) {
             try Self.decode([0x22, 0xff, 0x22])
@@ -73,7 +73,7 @@ struct JSONTests {
         #expect(throws: JSONError.self) { try Self.decode(nested(1 << 20).utf8) }
     }
 
-    @Test("what is written as a string is read as the same string")
+    @Test("strings round-trip through the writer and the decoder")
     func strings() throws {
         var generator = SeededGenerator(seed: 12)
         for _ in 0..<2000 {
@@ -89,7 +89,7 @@ struct JSONTests {
         }
     }
 
-    @Test("damaged texts and noise give a value or an error within the bytes")
+    @Test("corrupt or random input gives a value or an error with an offset in bounds")
     func hostile() {
         let corpus = [
             "{\"pattern\":\"a\\u00e9\\ud83d\\ude00\",\"glob\":[\"*\",\"!b\"],\"limit\":10}",
@@ -99,7 +99,9 @@ struct JSONTests {
             do throws(JSONError) {
                 _ = try JSONValue(decoding: UnsafeRawBufferPointer(bytes))
             } catch {
-                if error.offset > bytes.count { Issue.record("beyond the end: \(error)") }
+                if error.offset > bytes.count {
+                    Issue.record("the offset is past the input: \(error)")
+                }
             }
         }
         for bytes in corpus {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineTransport
 
-/// Runs `body` on a thread of its own.
+/// Runs `body` on a new thread.
 func onThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
     final class Box {
         let body: @Sendable () -> Void
@@ -23,7 +23,7 @@ func onThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
 }
 
 @Suite struct MailboxTests {
-    @Test("everything that two threads post arrives once and in each one's order")
+    @Test("messages from two threads arrive exactly once, in each thread's order")
     func twoThreads() throws {
         let mailbox = Mailbox<Int>(capacity: 1000, wakeup: try Wakeup())
         let perThread = 20_000
@@ -39,7 +39,7 @@ func onThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
         var seen: [[Int]] = [[], []]
         var batch: [Int] = []
         while seen[0].count + seen[1].count < 2 * perThread {
-            try #require(try poller.wait(timeout: .seconds(10)) > 0, "a wake was lost")
+            try #require(try poller.wait(timeout: .seconds(10)) > 0, "a wakeup was lost")
             mailbox.wakeup.clear()
             mailbox.drain(into: &batch)
             #expect(batch.count <= mailbox.capacity)
@@ -50,7 +50,7 @@ func onThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
         #expect(seen[0] == Array(0..<perThread) && seen[1] == Array(0..<perThread))
     }
 
-    @Test("a full or closed mailbox takes nothing, and what is in it is kept")
+    @Test("a full or closed mailbox rejects new messages and keeps queued ones")
     func bounds() throws {
         let mailbox = Mailbox<Int>(capacity: 2, wakeup: try Wakeup())
         #expect(mailbox.post(1) && mailbox.post(2) && !mailbox.post(3))
@@ -65,7 +65,7 @@ func onThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
         #expect(batch == [4])
     }
 
-    @Test("many signals are one wake")
+    @Test("multiple signals coalesce into one wakeup")
     func coalescing() throws {
         let wakeup = try Wakeup()
         let poller = try Poller()

@@ -22,12 +22,12 @@ import Testing
         return writer.bytes
     }
 
-    /// Nested arrays of one element around a nil.
+    /// Returns `depth` nested single-element arrays around a nil.
     static func nested(_ depth: Int) -> [UInt8] {
         [UInt8](repeating: 0x91, count: depth) + [0xc0]
     }
 
-    @Test("every kind comes back, nested, and top-level values follow one another")
+    @Test("every type round-trips, both nested and as consecutive top-level values")
     func roundTrip() throws {
         var reader = try MsgpackReader(Self.sample())
         let (eight, isTrue) = (
@@ -58,7 +58,7 @@ import Testing
         #expect(throws: MsgpackError.unexpectedEnd) { try reader.readNil() }
     }
 
-    @Test("a value of another kind is refused and stays where it was")
+    @Test("reading the wrong type throws and does not consume the value")
     func mismatch() throws {
         var writer = MsgpackWriter()
         writer.write(UInt64.max)
@@ -66,13 +66,13 @@ import Testing
         var reader = try MsgpackReader(writer.bytes)
         #expect(throws: MsgpackError.mismatch(expected: .string)) { try reader.readString() }
         #expect(throws: MsgpackError.mismatch(expected: .integer)) { try reader.readInt() }
-        let most = try reader.readUInt()
-        #expect(most == .max)
+        let largest = try reader.readUInt()
+        #expect(largest == .max)
         #expect(throws: MsgpackError.mismatch(expected: .unsignedInteger)) { try reader.readUInt() }
         #expect(throws: MsgpackError.trailingData) { try reader.finish() }
     }
 
-    @Test("skipping passes over a container with all that is in it")
+    @Test("skip passes over a container and all its contents")
     func skipping() throws {
         var writer = MsgpackWriter()
         writer.writeArray(count: 2)
@@ -88,7 +88,7 @@ import Testing
         #expect(next == "next")
     }
 
-    @Test("a cleared writer starts afresh")
+    @Test("a cleared writer starts empty")
     func clearing() {
         var writer = MsgpackWriter()
         writer.write("something long enough")
@@ -98,7 +98,7 @@ import Testing
         #expect(bytes == [1])
     }
 
-    @Test("nesting up to the limit is unpacked and one level more is refused")
+    @Test("nesting up to the limit is accepted, and one more level is rejected")
     func depth() throws {
         var reader = try MsgpackReader(Self.nested(MsgpackValidator.maxDepth))
         for _ in 0..<MsgpackValidator.maxDepth {
@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test(
-        "a count or a length that the input cannot hold is refused by the scan",
+        "the validator rejects a count or length that exceeds the input",
         arguments: [
             [0xdd, 0xff, 0xff, 0xff, 0xff], [0xdf, 0xff, 0xff, 0xff, 0xff],
             [0xdb, 0xff, 0xff, 0xff, 0xff], [0xc6, 0xff, 0xff, 0xff, 0xff],
@@ -127,8 +127,8 @@ import Testing
         }
     }
 
-    @Test("extension types and too many values are refused")
-    func refused() {
+    @Test("extension types and too many values are rejected")
+    func rejected() {
         #expect(throws: MsgpackError.unsupported(0xd4)) { _ = try MsgpackReader([0xd4, 1, 1]) }
         #expect(throws: MsgpackError.unsupported(0xc1)) { _ = try MsgpackReader([0xc1]) }
         #expect(throws: MsgpackError.tooManyValues(limit: 3)) {
@@ -136,7 +136,7 @@ import Testing
         }
     }
 
-    @Test("every prefix and every damaged byte is either refused or read to the end")
+    @Test("truncated or corrupt input is either rejected or readable to the end")
     func hostile() {
         let bytes = Self.sample()
         Hostile.prefixes(of: bytes) { Self.readAll(.init($0)) }
@@ -144,13 +144,13 @@ import Testing
         Hostile.random(seed: 3, corpus: [bytes, Self.nested(31)]) { Self.readAll(.init($0)) }
     }
 
-    /// What passed the scan must unpack: values and nothing but values to the last byte.
+    /// Checks that input which passes validation can be read to its last byte.
     private static func readAll(_ bytes: UnsafeRawBufferPointer) {
         guard var reader = try? MsgpackReader(borrowing: bytes) else { return }
         do {
             while !reader.isAtEnd { try reader.skip() }
         } catch {
-            Issue.record("passed the scan, then: \(error) in \(Array(bytes))")
+            Issue.record("passed validation, then failed: \(error) in \(Array(bytes))")
         }
     }
 }

@@ -2,7 +2,7 @@ import Testing
 
 @testable import GrepvineTransport
 
-/// Bytes and the commands that they hold, one after another.
+/// RESP input and the sequence of commands that it decodes to.
 struct CommandCase: Sendable, CustomTestStringConvertible {
     let wire: String
     let commands: [[String]]
@@ -35,24 +35,24 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
 @Suite struct RESPCommandTests {
     private enum Step: Equatable {
         case commands([[String]])
-        case refused(RESPLimitViolation)
+        case rejected(RESPLimitViolation)
         case invalid(RESPProtocolError)
     }
 
-    /// Feeds `wire` in pieces through a buffer as a connection does.
-    private func feed(_ pieces: [ArraySlice<UInt8>], limits: RESPLimits = RESPLimits()) -> Step {
+    /// Feeds `chunks` to a decoder through a buffer, as a connection does.
+    private func feed(_ chunks: [ArraySlice<UInt8>], limits: RESPLimits = RESPLimits()) -> Step {
         var decoder = RESPCommandDecoder(limits: limits)
         var buffer = IOBuffer()
         var commands: [[String]] = []
-        for piece in pieces {
-            buffer.append(Array(piece))
+        for chunk in chunks {
+            buffer.append(Array(chunk))
             reading: while !buffer.isEmpty {
                 switch decoder.next(buffer.readable) {
                 case .needMore(let total):
                     let have = buffer.count
                     #expect(total > have)
                     break reading
-                case .tooLarge(let reason): return .refused(reason)
+                case .tooLarge(let reason): return .rejected(reason)
                 case .invalid(let error): return .invalid(error)
                 case .command(let command):
                     commands.append(
@@ -69,7 +69,8 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
     }
 
     @Test(
-        "commands come out whole, split at every byte, and byte by byte", arguments: CommandCase.all
+        "commands decode the same in one read, split at any byte, or byte by byte",
+        arguments: CommandCase.all
     )
     func splits(_ sample: CommandCase) {
         let bytes = sample.bytes
@@ -80,7 +81,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
         #expect(feed(bytes.indices.map { bytes[$0...$0] }) == .commands(sample.commands))
     }
 
-    @Test("a batch keeps the arguments of its earlier commands, also behind half a command")
+    @Test("earlier commands of a batch keep their arguments when a partial command follows")
     func batch() {
         var decoder = RESPCommandDecoder()
         var wire = Array(
@@ -94,7 +95,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
                     UnsafeMutableRawBufferPointer(rebasing: bytes[(one.length + two.length)...]),
                     keepingEarlier: true)
             else {
-                Issue.record("two commands and a half")
+                Issue.record("expected two commands and a partial one")
                 return
             }
             let keys = [Array(decoder[one, 1]), Array(decoder[two, 1])]
@@ -103,7 +104,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
         wire = Array("*2\r\n$3\r\nDEL\r\n$1\r\nc\r\n".utf8)
         wire.withUnsafeMutableBytes { bytes in
             guard case .command(let three) = decoder.next(bytes) else {
-                Issue.record("the third command")
+                Issue.record("expected the third command")
                 return
             }
             let arguments = [Array(decoder[three, 0]), Array(decoder[three, 1])]
@@ -112,7 +113,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
     }
 
     @Test(
-        "what is no command is refused in Redis's words",
+        "malformed input is rejected with Redis's error text",
         arguments: [
             ("*x\r\n", "Protocol error: invalid multibulk length"),
             ("*01\r\n", "Protocol error: invalid multibulk length"),
@@ -130,7 +131,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
             ("set \"a\r\n", "Protocol error: unbalanced quotes in request"),
             ("set \"a\"b\r\n", "Protocol error: unbalanced quotes in request"),
         ])
-    func refused(_ wire: String, _ message: String) {
+    func rejected(_ wire: String, _ message: String) {
         guard case .invalid(let error) = feed([Array(wire.utf8)[...]]) else {
             Issue.record("taken: \(wire)")
             return
@@ -138,41 +139,42 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
         #expect(error.description == message)
     }
 
-    @Test("limits are checked on what is declared, and nothing is reserved for it")
+    @Test("limits are checked against declared lengths, without allocating for them")
     func limits() {
         let limits = RESPLimits(
             maxArguments: 3, maxBulkLength: 100, maxCommandLength: 150, maxInlineLength: 20)
         #expect(
             feed([Array("*4\r\n".utf8)[...]], limits: limits) == .invalid(.invalidMultibulkLength))
         #expect(
-            feed([Array("*1\r\n$101\r\n".utf8)[...]], limits: limits) == .refused(.argument(101)))
+            feed([Array("*1\r\n$101\r\n".utf8)[...]], limits: limits) == .rejected(.argument(101)))
         let long = "*3\r\n$100\r\n\(String(repeating: "x", count: 100))\r\n$100\r\n"
-        #expect(feed([Array(long.utf8)[...]], limits: limits) == .refused(.command(limit: 150)))
+        #expect(feed([Array(long.utf8)[...]], limits: limits) == .rejected(.command(limit: 150)))
         #expect(
             feed([[UInt8](repeating: 0x61, count: 20)[...]], limits: limits)
                 == .invalid(.inlineTooLong))
         var decoder = RESPCommandDecoder()
         let before = decoder.tableCapacity
-        var most = Array("*4194304\r\n$67108864\r\n".utf8)
-        let outcome = most.withUnsafeMutableBytes { decoder.next($0) }
+        var largest = Array("*4194304\r\n$67108864\r\n".utf8)
+        let outcome = largest.withUnsafeMutableBytes { decoder.next($0) }
         guard case .needMore(let total) = outcome else {
             Issue.record("both lengths are just within the limits")
             return
         }
-        #expect(total == most.count + 67_108_864 + 2)
+        #expect(total == largest.count + 67_108_864 + 2)
         let after = decoder.tableCapacity
         #expect(after == before)
     }
 
-    @Test("a refused command goes by in pieces of any size, and the next one is found behind it")
-    func passing() throws {
+    @Test("an oversized command is skipped in chunks of any size, and the next one is decoded")
+    func skipping() throws {
         let limits = RESPLimits(maxBulkLength: 10)
-        let refused = "*4\r\n$3\r\nSET\r\n$40\r\n\(String(repeating: "*1\r\n$1\r\n", count: 5))\r\n"
-        let wire = Array((refused + "$0\r\n\r\n$11\r\nhello\r\nworl\r\n*1\r\n$4\r\nPING\r\n").utf8)
+        let rejected =
+            "*4\r\n$3\r\nSET\r\n$40\r\n\(String(repeating: "*1\r\n$1\r\n", count: 5))\r\n"
+        let wire = Array((rejected + "$0\r\n\r\n$11\r\nhello\r\nworl\r\n*1\r\n$4\r\nPING\r\n").utf8)
         for size in 1...wire.count {
             var decoder = RESPCommandDecoder(limits: limits)
             var buffer = IOBuffer()
-            var refusals = 0
+            var rejections = 0
             var found: [String] = []
             for start in stride(from: 0, to: wire.count, by: size) {
                 buffer.append(Array(wire[start..<min(start + size, wire.count)]))
@@ -186,7 +188,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
                     case .needMore: break reading
                     case .tooLarge(let reason):
                         #expect(reason == .argument(40))
-                        refusals += 1
+                        rejections += 1
                     case .invalid(let error): throw error
                     case .command(let command):
                         found.append(String(decoding: decoder[command, 0], as: UTF8.self))
@@ -194,11 +196,11 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
                     }
                 }
             }
-            #expect(refusals == 1 && found == ["PING"], "pieces of \(size) bytes")
+            #expect(rejections == 1 && found == ["PING"], "pieces of \(size) bytes")
         }
     }
 
-    @Test("many arguments grow the table, and it is given back")
+    @Test("the argument table grows for a long command and shrinks again")
     func manyArguments() {
         var decoder = RESPCommandDecoder()
         var buffer = IOBuffer()
@@ -216,7 +218,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
         #expect(capacity == 64)
     }
 
-    @Test("prefixes, damaged bytes and noise never read or answer beyond the input")
+    @Test("decoding truncated, corrupt or random bytes stays within the input")
     func hostile() {
         let corpus = CommandCase.all.map(\.bytes)
         for bytes in corpus {
@@ -226,7 +228,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
         Hostile.random(seed: 4, corpus: corpus) { Self.drain($0) }
     }
 
-    /// Takes all commands and looks at each argument.
+    /// Decodes all commands and checks that each argument lies within its command.
     private static func drain(_ bytes: UnsafeMutableRawBufferPointer) {
         var decoder = RESPCommandDecoder()
         var rest = bytes
@@ -235,8 +237,8 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
             case .invalid: return
             case .tooLarge:
                 while decoder.isSkipping, rest.count > 0 {
-                    guard let gone = try? decoder.skip(over: rest), gone > 0 else { return }
-                    rest = UnsafeMutableRawBufferPointer(rebasing: rest[gone...])
+                    guard let skipped = try? decoder.skip(over: rest), skipped > 0 else { return }
+                    rest = UnsafeMutableRawBufferPointer(rebasing: rest[skipped...])
                 }
             case .needMore(let total):
                 if total <= rest.count { Issue.record("asks for \(total) and has \(rest.count)") }
@@ -246,7 +248,7 @@ struct CommandCase: Sendable, CustomTestStringConvertible {
                 for index in 0..<command.count {
                     let argument = decoder[command, index]
                     if argument.baseAddress! + argument.count > end {
-                        Issue.record("beyond the end")
+                        Issue.record("an argument extends past its command")
                     }
                 }
                 rest = UnsafeMutableRawBufferPointer(rebasing: rest[command.length...])

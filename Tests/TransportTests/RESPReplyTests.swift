@@ -45,7 +45,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
     }
 
     @Test(
-        "replies come out whole and after a cut at every byte, and what follows stays",
+        "a reply split at any byte decodes without consuming the next reply",
         arguments: ReplyCase.all)
     func splits(_ sample: ReplyCase) {
         let bytes = sample.bytes + Array("+next\r\n".utf8)
@@ -62,7 +62,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         }
     }
 
-    @Test("byte by byte gives the same, and the decoder is ready for the next reply")
+    @Test("replies decode byte by byte, and the decoder is reusable after each")
     func byteByByte() {
         var decoder = RESPReplyDecoder()
         for sample in ReplyCase.all {
@@ -76,7 +76,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         }
     }
 
-    @Test("deep nesting is skipped without recursion and not built")
+    @Test("the scanner skips deep nesting without recursion, and the decoder rejects it")
     func nesting() {
         let deep = String(repeating: "*1\r\n", count: 10_000) + ":1\r\n"
         Array(deep.utf8).withUnsafeBytes {
@@ -88,30 +88,30 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
     }
 
     @Test(
-        "what a header claims is checked against the limit, not waited for",
+        "a declared length above the limit is rejected without waiting for the data",
         arguments: ["$4294967296\r\n", "*4294967295\r\n", "%2000000000\r\n", "*2\r\n$1048570\r\n"])
     func limits(_ wire: String) {
         #expect(decode(wire) == .invalid(.tooLong(limit: 1 << 20)))
     }
 
     @Test(
-        "what is no reply is refused",
+        "a malformed reply is rejected",
         arguments: [
             ("?\r\n", .unknownType(0x3f)), ("$x\r\n", .invalidLength), ("$?\r\n", .invalidLength),
             ("$1\r\nabc", .invalidLength), (":x\r\n", .invalidValue), ("#x\r\n", .invalidValue),
             ("+a\nb\r\n", .invalidValue), ("=2\r\nab\r\n", .invalidValue),
             ("~-1\r\n", .invalidLength), (",one\r\n", .invalidValue),
         ] as [(String, RESPReplyError)])
-    func refused(_ wire: String, _ error: RESPReplyError) {
+    func rejected(_ wire: String, _ error: RESPReplyError) {
         #expect(decode(wire) == .invalid(error))
     }
 
-    @Test("a line without an end is refused at a bound")
+    @Test("an unterminated line is rejected at the length limit")
     func endlessLine() {
         #expect(decode("+" + String(repeating: "x", count: 70_000)) == .invalid(.lineTooLong))
     }
 
-    @Test("prefixes, damaged bytes and noise are answered within the input")
+    @Test("decoding truncated, corrupt or random bytes stays within the input")
     func hostile() {
         let corpus = ReplyCase.all.map(\.bytes)
         func check(_ bytes: UnsafeMutableRawBufferPointer) {
@@ -135,7 +135,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         return String(decoding: buffer.bytes, as: UTF8.self)
     }
 
-    @Test("each kind is written as the protocol says")
+    @Test("each RESP type is encoded as the protocol specifies")
     func kinds() {
         #expect(written { $0.appendOK() } == "+OK\r\n")
         #expect(written { $0.appendPong() } == "+PONG\r\n")
@@ -148,7 +148,7 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         #expect(written { $0.appendCommand("GET", "k") } == "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n")
     }
 
-    @Test("RESP3's kinds fall back to what RESP2 has")
+    @Test("RESP3 types fall back to their RESP2 equivalents")
     func versions() {
         func both(_ body: (inout IOBuffer, RESPVersion) -> Void) -> [String] {
             [RESPVersion.two, .three].map { version in written { body(&$0, version) } }

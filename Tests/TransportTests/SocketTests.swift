@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineTransport
 
-/// One end that listens, one that connects, and a poller for both, on loopback.
+/// A connected pair of loopback sockets and a poller that watches both.
 final class Loopback {
     static let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
     static let hosts = hasIPv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"]
@@ -47,8 +47,8 @@ final class Loopback {
 }
 
 @Suite struct SocketTests {
-    @Test("with edges what is left unread is reported when asked for again, and the end beside it")
-    func edges() throws {
+    @Test("edge-triggered polling reports unread data and EOF again after re-arming")
+    func edgeTriggered() throws {
         let pair = try Loopback()
         let watched: PollInterest = [.read, .edgeTriggered]
         let descriptor = pair.server.descriptor
@@ -73,7 +73,7 @@ final class Loopback {
         #expect(pair.server.fill() == .closed)
     }
 
-    @Test("a read that took all there was room for says that there may be more")
+    @Test("a read that fills the buffer reports that more input may be pending")
     func more() throws {
         let pair = try Loopback(inputLimit: 100)
         pair.client.output.append([UInt8](repeating: 7, count: 150))
@@ -85,7 +85,7 @@ final class Loopback {
         #expect(!pair.server.mayHaveMoreInput)
     }
 
-    @Test("bytes go both ways", arguments: Loopback.hosts)
+    @Test("a connection transfers bytes in both directions", arguments: Loopback.hosts)
     func echo(_ host: String) throws {
         let pair = try Loopback(host: host)
         pair.client.output.append("hello")
@@ -100,7 +100,7 @@ final class Loopback {
         #expect(pair.server.peer.address.host == host)
     }
 
-    @Test("a half-closed peer is seen as closed and can still be answered")
+    @Test("a half-closed peer reads as closed and can still receive a reply")
     func halfClose() throws {
         let pair = try Loopback()
         pair.client.finishSending()
@@ -110,7 +110,7 @@ final class Loopback {
         #expect(try pair.fill(pair.client) == .read(3))
     }
 
-    @Test("a peer that does not read blocks the flush and passes the output limit")
+    @Test("a peer that does not read blocks the flush until the output limit is exceeded")
     func backpressure() throws {
         let pair = try Loopback()
         var blocked = false
@@ -143,7 +143,7 @@ final class Loopback {
         #expect(try pair.fill(pair.server) == .read(60))
     }
 
-    @Test("a closed connection fails or ends at the other side")
+    @Test("closing a connection is seen as EOF by the peer")
     func closing() throws {
         let pair = try Loopback()
         try pair.poller.remove(pair.client.descriptor)
@@ -152,7 +152,7 @@ final class Loopback {
         #expect(try pair.fill(pair.server) == .closed)
     }
 
-    @Test("a port in use is refused with its address and the reason")
+    @Test("binding a port in use fails with the address and the reason")
     func addressInUse() throws {
         let first = try Listener(Address(host: "127.0.0.1", port: 0))
         let error = #expect(throws: SocketError.self) { try Listener(first.local.address) }
@@ -174,7 +174,7 @@ final class Loopback {
         #expect(error?.operation == .connect && error?.address == address.description)
     }
 
-    @Test("an idle poller returns nothing after its timeout and remembers no removed descriptor")
+    @Test("an idle poller times out, and a removed descriptor reports no events")
     func timeout() throws {
         let poller = try Poller()
         #expect(try poller.wait(timeout: .microseconds(200)) == 0)
@@ -190,14 +190,14 @@ final class Loopback {
 
 @Suite struct AddressTests {
     @Test(
-        "numeric addresses survive the way through the kernel's form",
+        "numeric addresses round-trip through the socket address form",
         arguments: ["127.0.0.1:80", "[::1]:65535", "10.1.2.3:1", "[2001:db8::7]:9"])
     func numeric(_ text: String) throws {
         let address = try #require(Address(text))
         #expect(try #require(SocketAddress(address)).address == address)
     }
 
-    @Test("names are not numeric, resolve to loopback, and unknown ones fail with their name")
+    @Test("localhost resolves to loopback, and an unknown host fails with its name")
     func names() throws {
         let local = Address(host: "localhost", port: 7)
         #expect(SocketAddress(local) == nil)
@@ -209,7 +209,7 @@ final class Loopback {
         #expect(error?.operation == .resolve && "\(error!)".contains("no such host"))
     }
 
-    @Test("a learned name is used in both directions, others by number")
+    @Test("the address cache maps known host names both ways and leaves others numeric")
     func peers() throws {
         var peers = PeerAddressCache()
         let socket = try #require(SocketAddress(Address(host: "127.0.0.1", port: 5)))

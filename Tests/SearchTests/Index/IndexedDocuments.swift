@@ -2,19 +2,19 @@ import GrepvineDistCore
 
 @testable import GrepvineSearch
 
-/// Documents laid out as a segment has them, and their index.
+/// Documents laid out as in a segment, together with their trigram index.
 struct IndexedDocuments {
     private(set) var bytes: [UInt8] = []
     private(set) var values: [Range<Int>] = []
     private(set) var records: [Int] = []
     let parts: SegmentIndexParts
 
-    /// Documents whose number is in `dead` are only passed over.
-    init(_ documents: [(key: [UInt8], value: [UInt8])], dead: Set<Int> = [], unitSize: Int = 256) {
+    /// Builds the index, skipping the documents whose numbers are in `dead`.
+    init(_ documents: [(key: [UInt8], value: [UInt8])], dead: Set<Int> = [], blockSize: Int = 256) {
         var keys: [Range<Int>] = []
         for (number, document) in documents.enumerated() {
             records.append(bytes.count)
-            // A header may hold any bytes.
+            // A record header may contain arbitrary bytes.
             bytes += (0..<40).map { UInt8(truncatingIfNeeded: $0 * 7 + number) }
             keys.append(bytes.count..<bytes.count + document.key.count)
             bytes += document.key
@@ -25,7 +25,7 @@ struct IndexedDocuments {
         }
         let (records, values) = (records, values)
         parts = bytes.withUnsafeBytes { segment in
-            var builder = SegmentIndexBuilder(segment, blockSize: unitSize)
+            var builder = SegmentIndexBuilder(segment, blockSize: blockSize)
             for number in documents.indices {
                 if dead.contains(number) {
                     builder.skip(record: records[number])
@@ -38,28 +38,28 @@ struct IndexedDocuments {
         }
     }
 
-    init(_ values: [[UInt8]], unitSize: Int = 256) {
+    init(_ values: [[UInt8]], blockSize: Int = 256) {
         self.init(
             values.enumerated().map { (Array("key\($0.offset)".utf8), $0.element) },
-            unitSize: unitSize)
+            blockSize: blockSize)
     }
 
     func withIndex<Result>(_ body: (SegmentIndex) throws -> Result) throws -> Result {
         try parts.withIndex { index in
-            guard let index else { throw BrokenParts() }
+            guard let index else { throw InvalidIndexError() }
             return try body(index)
         }
     }
 
-    /// The units that some byte of document `number` lies in.
-    func units(of number: Int, in index: SegmentIndex) -> [Int] {
+    /// Returns the blocks that overlap the value of document `number`.
+    func blocks(of number: Int, in index: SegmentIndex) -> [Int] {
         (0..<index.blockCount).filter {
             index.block($0).map { $0.range.overlaps(values[number]) } ?? false
         }
     }
 }
 
-struct BrokenParts: Error {}
+struct InvalidIndexError: Error {}
 
 extension SegmentIndexParts {
     func withIndex<Result>(_ body: (SegmentIndex?) throws -> Result) rethrows -> Result {
@@ -82,8 +82,8 @@ extension SegmentIndexParts {
     }
 }
 
-/// What folding says without any of the index's code.
-enum NaiveFold {
+/// A simple case-folding implementation that is independent of the index code.
+enum ReferenceCaseFold {
     static func text(_ bytes: [UInt8]) -> [UInt8] {
         var folded: [UInt8] = []
         var index = 0
@@ -101,20 +101,20 @@ enum NaiveFold {
                 index += 1
                 continue
             }
-            folded += String(Unicode.Scalar(standIn(of: scalar.value))!).utf8
+            folded += String(Unicode.Scalar(representative(of: scalar.value))!).utf8
             index += length
         }
         return folded
     }
 
-    static func standIn(of scalar: UInt32) -> UInt32 {
+    static func representative(of scalar: UInt32) -> UInt32 {
         let equals = CaseFolding.closure(of: ScalarSet(scalar)).ranges.flatMap { Array($0) }
         return equals.first { (0x61...0x7a).contains($0) } ?? equals[0]
     }
 
-    /// Grams of whole lines with a line feed at both ends.
-    static func grams(_ lines: [UInt8]) -> Set<Trigram> {
-        let text = [10] + NaiveFold.text(lines) + (lines.last == 10 ? [] : [10])
+    /// Returns the trigrams of complete lines, with a line feed added at both ends.
+    static func trigrams(_ lines: [UInt8]) -> Set<Trigram> {
+        let text = [10] + ReferenceCaseFold.text(lines) + (lines.last == 10 ? [] : [10])
         guard text.count >= 3 else { return [] }
         return Set(
             (0..<text.count - 2).filter { text[$0 + 1] != 10 }.map {

@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineSearch
 
-@Suite("The index of a segment")
+@Suite("Trigram index of a segment")
 struct SegmentIndexTests {
     private static func documents(_ seed: UInt64, _ count: Int = 60) -> [[UInt8]] {
         var random = SeededGenerator(seed: seed)
@@ -14,43 +14,43 @@ struct SegmentIndexTests {
         return documents
     }
 
-    @Test("names for each gram exactly the units that hold it", arguments: 1...2 as ClosedRange)
+    @Test("each trigram lists exactly the blocks that contain it", arguments: 1...2 as ClosedRange)
     func exact(seed: UInt64) throws {
         let documents = Self.documents(seed)
         let indexed = IndexedDocuments(documents)
         try indexed.withIndex { index in
             var expected: [Trigram: [Int]] = [:]
-            for unit in 0..<index.blockCount {
-                let (range, _) = try #require(index.block(unit))
-                var grams: Set<Trigram> = []
+            for block in 0..<index.blockCount {
+                let (range, _) = try #require(index.block(block))
+                var trigrams: Set<Trigram> = []
                 for value in indexed.values where value.overlaps(range) {
-                    grams.formUnion(
-                        NaiveFold.grams(Array(indexed.bytes[value.clamped(to: range)])))
+                    trigrams.formUnion(
+                        ReferenceCaseFold.trigrams(Array(indexed.bytes[value.clamped(to: range)])))
                 }
-                for gram in grams { expected[gram, default: []].append(unit) }
+                for trigram in trigrams { expected[trigram, default: []].append(block) }
             }
-            for (gram, units) in expected {
-                #expect(Self.units(of: gram, in: index) == units)
+            for (trigram, blocks) in expected {
+                #expect(Self.blocks(of: trigram, in: index) == blocks)
             }
-            #expect(Self.units(of: .unindexedMarker, in: index) == [])
+            #expect(Self.blocks(of: .unindexedMarker, in: index) == [])
             #expect(index.trigramCount == expected.count)
         }
     }
 
-    private static func units(of gram: Trigram, in index: SegmentIndex) -> [Int] {
+    private static func blocks(of trigram: Trigram, in index: SegmentIndex) -> [Int] {
         var set = BlockSet(blockCount: index.blockCount)
-        #expect(index.read(gram, into: &set))
+        #expect(index.read(trigram, into: &set))
         return (0..<index.blockCount).filter(set.contains)
     }
 
-    @Test("has units that follow one another and cut no line")
-    func units() throws {
+    @Test("blocks are contiguous and never split a line")
+    func blocks() throws {
         let documents = Self.documents(9)
         let indexed = IndexedDocuments(documents)
         try indexed.withIndex { index in
             var end = 0
-            for unit in 0..<index.blockCount {
-                let (range, record) = try #require(index.block(unit))
+            for block in 0..<index.blockCount {
+                let (range, record) = try #require(index.block(block))
                 #expect(range.lowerBound == end)
                 #expect(indexed.records.last { $0 <= range.lowerBound } == record)
                 if let value = indexed.values.first(where: { $0.contains(range.lowerBound) }) {
@@ -62,7 +62,7 @@ struct SegmentIndexTests {
         }
     }
 
-    @Test("lists the documents in the order of their keys")
+    @Test("documents are listed in key order")
     func order() throws {
         var random = SeededGenerator(seed: 5)
         let keys = (0..<200).map { _ in
@@ -83,7 +83,7 @@ struct SegmentIndexTests {
         }
     }
 
-    @Test("leaves out what was dead")
+    @Test("dead records are not indexed")
     func dead() throws {
         let documents = [("a", "needle"), ("b", "haystack")].map {
             (Array($0.0.utf8), Array($0.1.utf8))
@@ -97,7 +97,7 @@ struct SegmentIndexTests {
         }
     }
 
-    @Test("has units of noise as candidates of what it does not hold about them")
+    @Test("a block of random data is a candidate for trigrams that were not indexed in it")
     func noise() throws {
         var random = SeededGenerator(seed: 3)
         var documents = (0..<40).map { _ in Array(repeating: UInt8(ascii: "a"), count: 250) }
@@ -109,16 +109,16 @@ struct SegmentIndexTests {
         let indexed = IndexedDocuments(documents)
         try indexed.withIndex { index in
             let (binary, text) = (
-                indexed.units(of: 20, in: index), indexed.units(of: 30, in: index)
+                indexed.blocks(of: 20, in: index), indexed.blocks(of: 30, in: index)
             )
             for (pattern, expected) in [("needle", text), ("приветы", binary + text)] {
-                let units = try #require(try TrigramPlan(GrepQuery(pattern)).candidates(in: index))
-                #expect((0..<index.blockCount).filter(units.contains) == expected)
+                let blocks = try #require(try TrigramPlan(GrepQuery(pattern)).candidates(in: index))
+                #expect((0..<index.blockCount).filter(blocks.contains) == expected)
             }
         }
     }
 
-    @Test("of nothing is an index of nothing")
+    @Test("an empty segment has an empty index")
     func empty() throws {
         try IndexedDocuments([[UInt8]]()).withIndex { index in
             #expect(index.blockCount == 0)
@@ -130,24 +130,24 @@ struct SegmentIndexTests {
         }
     }
 
-    @Test("may hold any bytes: reading it ends and stays inside", arguments: 1...3 as ClosedRange)
+    @Test("reading a corrupt index terminates and stays in bounds", arguments: 1...3 as ClosedRange)
     func corrupted(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
-        let whole = IndexedDocuments(Self.documents(seed, 20)).parts
+        let intact = IndexedDocuments(Self.documents(seed, 20)).parts
         let plans = try ["foo", "(a|b)+c", "привет", "^int"].map { try TrigramPlan(GrepQuery($0)) }
         var opened = 0
         for _ in 0..<400 {
-            var parts = whole
-            for _ in 0..<Int.random(in: 1...4, using: &random) { parts.damage(&random) }
+            var parts = intact
+            for _ in 0..<Int.random(in: 1...4, using: &random) { parts.corrupt(&random) }
             parts.withIndex { index in
                 guard let index else { return }
                 opened += 1
                 for plan in plans { _ = plan.candidates(in: index) }
-                for unit in 0..<min(index.blockCount, 500) {
-                    if let unit = index.block(unit) {
-                        #expect(unit.range.upperBound <= index.segmentBytes)
+                for block in 0..<min(index.blockCount, 500) {
+                    if let block = index.block(block) {
+                        #expect(block.range.upperBound <= index.segmentBytes)
                     }
-                    _ = index.document(unit)
+                    _ = index.document(block)
                 }
             }
         }
@@ -156,18 +156,18 @@ struct SegmentIndexTests {
 }
 
 extension SegmentIndexParts {
-    /// Changes, cuts or lengthens one part.
-    fileprivate mutating func damage(_ random: inout SeededGenerator) {
+    /// Changes, removes or appends one byte in a random section.
+    fileprivate mutating func corrupt(_ random: inout SeededGenerator) {
         let fields: [WritableKeyPath<SegmentIndexParts, [UInt8]>] = [
             \.header, \.blocks, \.documents, \.dictionary, \.postings,
         ]
         let field = fields[Int.random(in: 0..<fields.count, using: &random)]
         guard !self[keyPath: field].isEmpty else { return }
-        let place = Int.random(in: 0..<self[keyPath: field].count, using: &random)
+        let offset = Int.random(in: 0..<self[keyPath: field].count, using: &random)
         switch Int.random(in: 0..<8, using: &random) {
         case 0: self[keyPath: field].removeLast()
         case 1: self[keyPath: field].append(.random(in: 0...255, using: &random))
-        default: self[keyPath: field][place] = .random(in: 0...255, using: &random)
+        default: self[keyPath: field][offset] = .random(in: 0...255, using: &random)
         }
     }
 }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineSearch
 
-@Suite("The plan of a search")
+@Suite("Trigram query plans")
 struct TrigramPlanTests {
     private static let plans: [(pattern: String, options: String, plan: String)] = [
         ("needle", "", "index: \"needle\""),
@@ -28,7 +28,7 @@ struct TrigramPlanTests {
         ("a\\wb\\wc", "", "scan"), ("^$", "", "scan"), ("^a", "", "scan"),
     ]
 
-    @Test("asks for what every match contains")
+    @Test("a plan requires the strings that every match contains")
     func shown() throws {
         for (pattern, options, expected) in Self.plans {
             let plan = try TrigramPlan(GrepQuery(pattern, options: options)).description
@@ -39,10 +39,10 @@ struct TrigramPlanTests {
         }
     }
 
-    /// Stand-ins above ASCII are whatever comes first; small letters are easier to read here.
+    /// Lowercases a plan for readability: outside ASCII, case folding picks the lowest code point.
     private static func folds(_ text: String) -> String { text.lowercased() }
 
-    @Test("never rules out a unit that holds a match", arguments: 0..<3)
+    @Test("a plan never excludes a block that contains a match", arguments: 0..<3)
     func sound(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 31 &+ 7)
         let documents =
@@ -65,7 +65,8 @@ struct TrigramPlanTests {
         #expect(narrowed > 5)
     }
 
-    /// 1 when the index ruled something out.
+    /// Checks that every matching line is in a candidate block. Returns 1 if the index narrowed the
+    /// search, otherwise 0.
     private func expectSound(
         _ query: GrepQuery, _ documents: [[UInt8]], _ indexed: IndexedDocuments
     ) throws -> Int {
@@ -77,11 +78,11 @@ struct TrigramPlanTests {
                 for line in matcher.search(document.span.bytes, key: "k", version: .zero)?.lines
                     ?? []
                 {
-                    let place = indexed.values[number].lowerBound + line.offset
-                    let unit = (0..<index.blockCount).last {
-                        index.block($0).map { $0.range.lowerBound <= place } ?? false
+                    let position = indexed.values[number].lowerBound + line.offset
+                    let block = (0..<index.blockCount).last {
+                        index.block($0).map { $0.range.lowerBound <= position } ?? false
                     }
-                    let isCandidate = unit.map { candidates.contains($0) } ?? false
+                    let isCandidate = block.map { candidates.contains($0) } ?? false
                     #expect(
                         isCandidate,
                         "/\(query.pattern)/ \(plan) line \(line.number) of document \(number)")

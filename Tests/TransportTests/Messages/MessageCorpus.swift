@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// At least one message of every case, with every optional part once there and once not.
+/// Sample messages that cover every case, with each optional field both present and absent.
 enum MessageCorpus {
     static let id = NodeID(high: 0x0123_4567_89ab_cdef, low: .max)
     static let version = Version(
@@ -22,7 +22,7 @@ enum MessageCorpus {
             epoch: .max),
     ]
 
-    static let refusals = [
+    static let rejections = [
         HandshakeRejection.wrongCluster(ours: "red", oursID: nil, theirs: "blue", theirsID: id),
         HandshakeRejection.unsupportedProtocol(ours: 1...2, theirs: 3...4),
     ]
@@ -106,7 +106,7 @@ enum MessageCorpus {
                 KeyPlacement(
                     key: "k", slot: Slot(of: "k"), partition: Partition(of: "k"), epoch: 4,
                     owners: statuses, route: "reads go to n1")),
-            .health(NodeHealth()), .health(condition),
+            .health(NodeHealth()), .health(health),
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .chaos(ChaosReport()), .chaos(chaos),
             .settings([SettingValue(name: "replicas", value: "3", origin: "flag --replicas")]),
@@ -122,11 +122,11 @@ enum MessageCorpus {
         return report
     }()
 
-    static let condition: NodeHealth = {
-        var condition = NodeHealth()
-        (condition.problem, condition.evicts) = ("recovering 3 partitions", true)
-        (condition.keys, condition.memory, condition.memoryLimit) = (7, 1 << 40, 1 << 41)
-        return condition
+    static let health: NodeHealth = {
+        var health = NodeHealth()
+        (health.problem, health.evicts) = ("recovering 3 partitions", true)
+        (health.keys, health.memory, health.memoryLimit) = (7, 1 << 40, 1 << 41)
+        return health
     }()
 
     static let chaos: ChaosReport = {
@@ -147,9 +147,9 @@ enum MessageCorpus {
         guard let ring = Keyring(number: 3, keys: names, primary: names[1]) else {
             preconditionFailure("the corpus contradicts itself")
         }
-        let nodes = KeyringReport.SyncState.allCases.map { standing in
+        let nodes = KeyringReport.SyncState.allCases.map { state in
             KeyringReport.NodeStatus(
-                id: id, name: "n1", state: standing, ring: standing == .current ? ring : nil)
+                id: id, name: "n1", state: state, ring: state == .current ? ring : nil)
         }
         return KeyringReport(ring: ring, nodes: nodes)
     }()
@@ -222,28 +222,28 @@ enum MessageCorpus {
     }
 }
 
-/// One kind of message, so that a test can treat all kinds alike.
+/// A message type, so that one test can run over all types.
 enum MessageKind: CaseIterable, Sendable {
-    case hello, welcome, refused, request, response
+    case hello, welcome, rejection, request, response
 
-    /// Every message of this kind, encoded.
+    /// The encoded sample messages of this type.
     var corpus: [[UInt8]] {
         switch self {
         case .hello: MessageCorpus.hellos.map { $0.encoded() }
         case .welcome: MessageCorpus.welcomes.map { $0.encoded() }
-        case .refused: MessageCorpus.refusals.map { $0.encoded() }
+        case .rejection: MessageCorpus.rejections.map { $0.encoded() }
         case .request: MessageCorpus.requests.map { $0.encoded() }
         case .response: MessageCorpus.responses.map { $0.encoded() }
         }
     }
 
-    /// Decodes and encodes again; nil for what is refused.
-    func recoded(_ bytes: [UInt8]) -> [UInt8]? {
+    /// Decodes `bytes` and encodes the result again. Returns nil if decoding fails.
+    func reencoded(_ bytes: [UInt8]) -> [UInt8]? {
         bytes.withUnsafeBytes { bytes in
             switch self {
             case .hello: (try? HandshakeHello(decoding: bytes))?.encoded()
             case .welcome: (try? HandshakeWelcome(decoding: bytes))?.encoded()
-            case .refused: (try? HandshakeRejection(decoding: bytes))?.encoded()
+            case .rejection: (try? HandshakeRejection(decoding: bytes))?.encoded()
             case .request: (try? Request(decoding: bytes))?.encoded()
             case .response: (try? Response(decoding: bytes))?.encoded()
             }

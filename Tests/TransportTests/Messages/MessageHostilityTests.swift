@@ -2,48 +2,54 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-/// Whatever the bytes, a decoder answers. What it accepts encodes again without a trap.
+/// Tests that decoders handle arbitrary bytes, and that any accepted message encodes again without
+/// trapping.
 @Suite("Hostile messages")
 struct MessageHostilityTests {
-    @Test("no prefix of a message is a message", arguments: MessageKind.allCases)
+    @Test("a truncated message is rejected", arguments: MessageKind.allCases)
     func prefixes(_ kind: MessageKind) {
         for message in kind.corpus {
-            let cuts = message.count < 1024 ? Array(0..<message.count) : Self.cuts(message.count)
-            for cut in cuts { #expect(kind.recoded(Array(message[..<cut])) == nil) }
+            let cuts =
+                message.count < 1024 ? Array(0..<message.count) : Self.sampleOffsets(message.count)
+            for cut in cuts { #expect(kind.reencoded(Array(message[..<cut])) == nil) }
         }
     }
 
-    @Test("no message goes on after its end", arguments: MessageKind.allCases)
+    @Test("a message with trailing bytes is rejected", arguments: MessageKind.allCases)
     func trailing(_ kind: MessageKind) {
-        for message in kind.corpus { #expect(kind.recoded(message + [0xc0]) == nil) }
+        for message in kind.corpus { #expect(kind.reencoded(message + [0xc0]) == nil) }
     }
 
-    @Test("every changed byte is refused or means another message", arguments: MessageKind.allCases)
+    @Test(
+        "a message with a corrupt byte is rejected or re-encodes consistently",
+        arguments: MessageKind.allCases)
     func corruption(_ kind: MessageKind) {
         for message in kind.corpus {
-            let places = message.count < 512 ? Array(message.indices) : Self.cuts(message.count)
-            for place in places {
+            let offsets =
+                message.count < 512 ? Array(message.indices) : Self.sampleOffsets(message.count)
+            for offset in offsets {
                 for value in [0x00, 0x7f, 0x80, 0xc0, 0xc1, 0xdd, 0xdf, 0xff] as [UInt8] {
                     var changed = message
-                    changed[place] ^= value
-                    if value == 0 { #expect(kind.recoded(changed) == message) }
-                    survives(kind, changed)
+                    changed[offset] ^= value
+                    if value == 0 { #expect(kind.reencoded(changed) == message) }
+                    expectStableEncoding(kind, changed)
                 }
             }
         }
     }
 
-    @Test("random bytes", arguments: MessageKind.allCases)
+    @Test("random bytes are rejected or re-encode consistently", arguments: MessageKind.allCases)
     func random(_ kind: MessageKind) {
         var generator = SeededGenerator(seed: 0x6765_6e65)
         for _ in 0..<20_000 {
             let count = Int.random(in: 0..<48, using: &generator)
-            survives(kind, (0..<count).map { _ in UInt8.random(in: 0...255, using: &generator) })
+            expectStableEncoding(
+                kind, (0..<count).map { _ in UInt8.random(in: 0...255, using: &generator) })
         }
     }
 
-    @Test("giant declared sizes are refused", arguments: MessageKind.allCases)
-    func giants(_ kind: MessageKind) {
+    @Test("huge declared sizes are rejected", arguments: MessageKind.allCases)
+    func hugeSizes(_ kind: MessageKind) {
         let giants: [[UInt8]] = [
             [0xdd, 0xff, 0xff, 0xff, 0xff], [0xdf, 0xff, 0xff, 0xff, 0xff],
             [0xc6, 0xff, 0xff, 0xff, 0xff], [0xdb, 0xff, 0xff, 0xff, 0xff],
@@ -51,23 +57,23 @@ struct MessageHostilityTests {
             [0x93, 0x01, 0xc6, 0xff, 0xff, 0xff, 0xff, 0x61],
             [UInt8](repeating: 0x91, count: 10_000),
         ]
-        for giant in giants { #expect(kind.recoded(giant) == nil) }
+        for giant in giants { #expect(kind.reencoded(giant) == nil) }
     }
 
-    @Test("what is well-formed but contradicts itself is refused")
+    @Test("a well-formed message with inconsistent match ranges is rejected")
     func contradictions() {
         for matches in [[0, 9], [2, 2], [0, 2, 1, 1], [1]] as [[UInt8]] {
-            #expect(MessageKind.response.recoded(LineWriter(matches).bytes) == nil)
+            #expect(MessageKind.response.reencoded(LineWriter(matches).bytes) == nil)
         }
-        #expect(MessageKind.response.recoded(LineWriter([0, 2, 0, 1]).bytes) != nil)
+        #expect(MessageKind.response.reencoded(LineWriter([0, 2, 0, 1]).bytes) != nil)
     }
 
-    @Test("a topology with an owner that is no member is refused")
+    @Test("a topology with an owner that is not a member is rejected")
     func unknownOwner() throws {
         var bytes = Response.topology(MessageCorpus.topology(members: 2, replicas: 1)).encoded()
-        #expect(MessageKind.response.recoded(bytes) != nil)
+        #expect(MessageKind.response.reencoded(bytes) != nil)
         bytes[bytes.count - 1] = 1
-        #expect(MessageKind.response.recoded(bytes) == nil)
+        #expect(MessageKind.response.reencoded(bytes) == nil)
     }
 
     @Test(
@@ -75,42 +81,43 @@ struct MessageHostilityTests {
         arguments: [(0, false), (1, true), (65_535, true), (65_536, false)])
     func keyLength(count: Int, isAccepted: Bool) {
         let bytes = Request.get(Key([UInt8](repeating: 1, count: count)), nil).encoded()
-        #expect((MessageKind.request.recoded(bytes) != nil) == isAccepted)
+        #expect((MessageKind.request.reencoded(bytes) != nil) == isAccepted)
     }
 
     @Test(
-        "a query names at most so many versions, of keys of so many bytes",
+        "a query's minimum versions are limited in count and in total key bytes",
         arguments: [
             (10_000, 4, true), (10_001, 4, false), (16, 65_535, true), (17, 65_535, false),
         ])
-    func seen(count: Int, keyLength: Int, isAccepted: Bool) {
+    func versionLimit(count: Int, keyLength: Int, isAccepted: Bool) {
         var query = GrepQuery("x")
         let key = Key([UInt8](repeating: 1, count: keyLength))
         query.atLeast = Array(repeating: .init(key, MessageCorpus.version), count: count)
         let bytes = Request.grep(query).encoded()
-        #expect((MessageKind.request.recoded(bytes) != nil) == isAccepted)
+        #expect((MessageKind.request.reencoded(bytes) != nil) == isAccepted)
     }
 
-    private func survives(_ kind: MessageKind, _ bytes: [UInt8]) {
-        guard let again = kind.recoded(bytes) else { return }
-        #expect(kind.recoded(again) == again)
+    private func expectStableEncoding(_ kind: MessageKind, _ bytes: [UInt8]) {
+        guard let again = kind.reencoded(bytes) else { return }
+        #expect(kind.reencoded(again) == again)
     }
 
-    /// Both ends and some two hundred places between them.
-    private static func cuts(_ count: Int) -> [Int] {
+    /// Returns the first and last 64 offsets and about 200 offsets between them.
+    private static func sampleOffsets(_ count: Int) -> [Int] {
         let step = max(1, (count - 128) / 200)
         return Array(0..<64) + Array(stride(from: 64, to: count - 64, by: step))
             + Array(count - 64..<count)
     }
 }
 
-/// A response with one line of three bytes, packed by hand as no encoder would.
+/// A hand-encoded response with one three-byte line, for match ranges that the encoder would never
+/// produce.
 private struct LineWriter: ~Copyable {
     private var writer = MsgpackWriter()
 
     var bytes: [UInt8] { writer.bytes }
 
-    /// Of each match how far it begins behind the one before, and its length.
+    /// `matches` holds two bytes per match: the distance from the previous match, and the length.
     init(_ matches: [UInt8]) {
         writer.writeArray(count: 2)
         writer.write(3)

@@ -2,33 +2,33 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@Suite("Messages come out as they went in")
+@Suite("Message round trips")
 struct MessageRoundTripTests {
-    @Test("a hello", arguments: MessageCorpus.hellos)
+    @Test("a handshake hello round-trips", arguments: MessageCorpus.hellos)
     func hello(_ hello: HandshakeHello) throws {
         #expect(try hello.encoded().withUnsafeBytes { try HandshakeHello(decoding: $0) } == hello)
     }
 
-    @Test("a welcome", arguments: MessageCorpus.welcomes)
+    @Test("a handshake welcome round-trips", arguments: MessageCorpus.welcomes)
     func welcome(_ welcome: HandshakeWelcome) throws {
         #expect(
             try welcome.encoded().withUnsafeBytes { try HandshakeWelcome(decoding: $0) } == welcome)
     }
 
-    @Test("a refusal", arguments: MessageCorpus.refusals)
-    func refused(_ refused: HandshakeRejection) throws {
+    @Test("a handshake rejection round-trips", arguments: MessageCorpus.rejections)
+    func rejection(_ rejection: HandshakeRejection) throws {
         #expect(
-            try refused.encoded().withUnsafeBytes { try HandshakeRejection(decoding: $0) }
-                == refused)
+            try rejection.encoded().withUnsafeBytes { try HandshakeRejection(decoding: $0) }
+                == rejection)
     }
 
-    @Test("every request", arguments: MessageCorpus.requests.indices)
+    @Test("every request round-trips", arguments: MessageCorpus.requests.indices)
     func request(_ index: Int) throws {
         let request = MessageCorpus.requests[index]
         #expect(try request.encoded().withUnsafeBytes { try Request(decoding: $0) } == request)
     }
 
-    @Test("every response", arguments: MessageCorpus.responses.indices)
+    @Test("every response round-trips", arguments: MessageCorpus.responses.indices)
     func response(_ index: Int) throws {
         let response = MessageCorpus.responses[index]
         #expect(try response.encoded().withUnsafeBytes { try Response(decoding: $0) } == response)
@@ -41,7 +41,7 @@ struct MessageRoundTripTests {
         #expect(Response.topology(topology).encoded().count < table + 1000 * 64)
     }
 
-    @Test("a limit above the largest count arrives as the largest count")
+    @Test("a limit above the maximum count is clamped to the maximum")
     func hugeLimit() throws {
         var query = GrepQuery("x")
         query.limit = .max
@@ -52,7 +52,7 @@ struct MessageRoundTripTests {
         #expect(try bytes.withUnsafeBytes { try Request(decoding: $0) } == .grep(query))
     }
 
-    @Test("one writer may hold message after message")
+    @Test("one writer can be reused for many messages")
     func reusedWriter() {
         var writer = MsgpackWriter()
         for request in MessageCorpus.requests {
@@ -62,8 +62,8 @@ struct MessageRoundTripTests {
         }
     }
 
-    @Test("a refusal names both clusters, and both ids when only those differ")
-    func refusalsNameBoth() {
+    @Test("a rejection names both clusters, and both IDs when only the IDs differ")
+    func rejectionsNameBoth() {
         let names = HandshakeRejection.wrongCluster(
             ours: "red", oursID: MessageCorpus.id, theirs: "blue", theirsID: nil)
         #expect(names.failure.message.contains("\"red\""))
@@ -79,7 +79,7 @@ struct MessageRoundTripTests {
     }
 
     @Test(
-        "the version in common is the highest that both speak",
+        "the negotiated protocol version is the highest that both sides support",
         arguments: [
             (1...1, 1...1, 1), (1...3, 2...9, 3), (4...5, 1...3, nil), (1...3, 4...5, nil),
         ] as [(ClosedRange<UInt16>, ClosedRange<UInt16>, UInt16?)])
@@ -88,10 +88,10 @@ struct MessageRoundTripTests {
     }
 
     @Test(
-        "between nodes nothing newer is spoken than what all members know",
+        "nodes use no protocol version newer than all members support",
         arguments: [(2, 1...2), (3, 1...3), (4, 1...3), (nil, 1...3)]
             as [(UInt16?, ClosedRange<UInt16>)])
-    func spoken(common: UInt16?, versions: ClosedRange<UInt16>) {
+    func usableVersions(common: UInt16?, versions: ClosedRange<UInt16>) {
         #expect(ProtocolVersion.usable(among: common, of: 1...3) == versions)
     }
 }

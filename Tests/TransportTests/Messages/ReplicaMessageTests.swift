@@ -2,7 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-/// The fixed binary bodies of the data path: whole, cut at every byte, and corrupted.
+/// Tests the fixed binary messages of the data path: intact, truncated at every byte, and
+/// corrupted.
 @Suite("Replica messages")
 struct ReplicaMessageTests {
     static let records: [Record] = [
@@ -30,7 +31,7 @@ struct ReplicaMessageTests {
         bytes.withUnsafeBytes { ReadReplyMessage(decoding: $0) }
     }
 
-    @Test("a record comes back from its stored form, and no part of it is a record")
+    @Test("a record round-trips, and truncated or padded encodings are rejected")
     func records() {
         for record in Self.records {
             let bytes = record.encoded()
@@ -41,22 +42,23 @@ struct ReplicaMessageTests {
         }
     }
 
-    @Test("a changed byte of a record is refused or means another record")
+    @Test("a record with a corrupt byte is rejected or decodes to a different record")
     func corruptRecords() {
         for record in Self.records {
             let bytes = record.encoded()
-            Hostile.corruptions(of: bytes) { damaged in
-                guard let found = Record(decoding: damaged.bytes) else { return }
-                // Only the checksum, which frames replace, may differ without a difference.
-                let isChecksum = damaged[..<4].contains { $0 != 0 }
+            Hostile.corruptions(of: bytes) { corrupt in
+                guard let found = Record(decoding: corrupt.bytes) else { return }
+                // Only a change to the checksum may leave the record equal, because frames have
+                // their own checksum.
+                let isChecksum = corrupt[..<4].contains { $0 != 0 }
                 #expect(found != record || isChecksum)
-                if !isChecksum { #expect(found.encoded() == Array(damaged)) }
+                if !isChecksum { #expect(found.encoded() == Array(corrupt)) }
             }
         }
     }
 
-    @Test("a record under another version is the same record otherwise")
-    func restamp() {
+    @Test("setting the version of an encoded record changes nothing else")
+    func setVersion() {
         for record in Self.records {
             var bytes = record.encoded()
             var expected = record
@@ -66,7 +68,7 @@ struct ReplicaMessageTests {
         }
     }
 
-    @Test("random bytes are no record that encodes to something else")
+    @Test("random bytes that decode as a record re-encode to the same bytes")
     func randomRecords() {
         Hostile.random(seed: 0x7265_636f, corpus: Self.records.map { $0.encoded() }) { bytes in
             guard let found = Record(decoding: bytes.bytes) else { return }
@@ -91,7 +93,7 @@ struct ReplicaMessageTests {
         }
     }
 
-    @Test("the frames that a client appends are those that a node makes")
+    @Test("a client encodes the same read and write frames as a node")
     func frames() {
         let header = FrameHeader(kind: FrameKind.write.rawValue, requestID: 7, clock: 8)
         let record = Self.records[2].encoded()
@@ -106,7 +108,7 @@ struct ReplicaMessageTests {
     }
 
     @Test(
-        "each reply to a write comes back",
+        "every write reply round-trips",
         arguments: [
             .accepted, .superseded(version(9)),
             .belowHorizon(HybridClock(rawValue: 4), wasNeverHeld: true),
@@ -122,14 +124,14 @@ struct ReplicaMessageTests {
         #expect(writeReply(bytes + [0]) == nil)
     }
 
-    @Test("an unknown reply to a write is none")
+    @Test("an unknown write reply is rejected")
     func unknownWriteReply() {
         var bytes = WriteReplyMessage(.accepted).encoded()
         bytes[0] = 200
         #expect(writeReply(bytes) == nil)
     }
 
-    @Test("a read carries its key, which has a length that keys have")
+    @Test("a read carries its key, and an invalid key length is rejected")
     func read() {
         for wantsValue in [true, false] {
             let body = ReadMessage.encoded(wantsValue: wantsValue, key: [1, 2])
@@ -145,7 +147,7 @@ struct ReplicaMessageTests {
         }
     }
 
-    @Test("a report of a missed write comes back, and no part of it is one")
+    @Test("a missed-write report round-trips, and an invalid length is rejected")
     func missed() {
         let message = MissedWriteMessage(
             owner: NodeID(high: 1, low: 2), version: Self.version(7), key: Key([7, 8, 9]))
@@ -158,40 +160,40 @@ struct ReplicaMessageTests {
         #expect(long.withUnsafeBytes { MissedWriteMessage(decoding: $0) } == nil)
     }
 
-    @Test("each answer to a read comes back, and no part of it is one")
+    @Test("every read reply round-trips, and a truncated one is rejected")
     func readReply() {
         let now = WallTime(milliseconds: 5)
-        var answers: [ReplicaReadReply?] = [
+        var replies: [ReplicaReadReply?] = [
             nil, .absent(), .absent(isRecovering: true),
             .evicted(upTo: HybridClock(rawValue: 1 << 60)),
         ]
         for record in Self.records {
-            answers.append(ReplicaReadReply(record, at: now, withValue: false))
-            answers.append(ReplicaReadReply(record, at: now, isRecovering: true))
+            replies.append(ReplicaReadReply(record, at: now, withValue: false))
+            replies.append(ReplicaReadReply(record, at: now, isRecovering: true))
         }
-        for answer in answers {
-            let bytes = ReadReplyMessage(answer).encoded()
+        for reply in replies {
+            let bytes = ReadReplyMessage(reply).encoded()
             guard let found = readReply(bytes) else {
-                Issue.record("\(String(describing: answer)) did not come back")
+                Issue.record("\(String(describing: reply)) did not round-trip")
                 continue
             }
-            #expect(found.reply == answer)
+            #expect(found.reply == reply)
             for count in bytes.indices where count != 24 {
                 #expect(readReply(Array(bytes[..<count])) == nil)
             }
         }
     }
 
-    @Test("an answer whose record contradicts it is refused")
+    @Test("a read reply that contradicts its record is rejected")
     func contradiction() {
         let record = Self.records[0]
-        var answer = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
-        answer.version = Self.version(2)
-        #expect(readReply(ReadReplyMessage(answer).encoded()) == nil)
-        answer = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
-        answer.state = .evicted
-        #expect(readReply(ReadReplyMessage(answer).encoded()) == nil)
-        answer.state = .tombstone
-        #expect(readReply(ReadReplyMessage(answer).encoded()) == nil)
+        var reply = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
+        reply.version = Self.version(2)
+        #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
+        reply = ReplicaReadReply(record, at: WallTime(milliseconds: 0))
+        reply.state = .evicted
+        #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
+        reply.state = .tombstone
+        #expect(readReply(ReadReplyMessage(reply).encoded()) == nil)
     }
 }

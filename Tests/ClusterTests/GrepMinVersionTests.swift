@@ -1,0 +1,150 @@
+import GrepvineClient
+import GrepvineTransport
+import Testing
+
+extension ClusterTests {
+    @Suite("Grep with minimum versions (--at-least)")
+    struct GrepMinVersions {
+        private static let keys = (10..<70).map { "doc:\($0)" }
+
+        /// Flags that disable hints and postpone anti-entropy, so that an owner stays stale.
+        private static let withoutRepair = [
+            "--enable-chaos", "--hints-memory", "0", "--repair-interval", "10m",
+        ]
+
+        private static func chaos(
+            _ cluster: ProcessCluster, _ index: Int, _ arguments: [String]
+        ) async throws {
+            let tool = try await Grep.tool(
+                ["chaos"] + arguments + ["--server", "\(cluster.plans[index].address)"])
+            try #require(tool.code == 0, "\(tool.output)")
+        }
+
+        /// Writes every key through the session and returns the versions written.
+        private static func write(
+            _ text: String, _ session: Session, _ level: Consistency
+        ) async throws -> [GrepQuery.KeyVersion] {
+            var seen: [GrepQuery.KeyVersion] = []
+            for key in keys {
+                let receipt = try await session.set(
+                    Key(key), "\(text) needle of \(key)\n", consistency: level)
+                seen.append(GrepQuery.KeyVersion(Key(key), receipt.version))
+            }
+            return seen
+        }
+
+        private static func grep(
+            _ cluster: ProcessCluster, _ index: Int, atLeast seen: [GrepQuery.KeyVersion] = []
+        ) async throws -> (code: Int32, lines: [Substring]) {
+            let named = seen.flatMap { ["--at-least", "\($0.key)=\($0.version)"] }
+            let tool = try await Grep.tool(
+                ["grep", "-o", "^[a-z]+ needle", "--server", "\(cluster.plans[index].address)"]
+                    + named)
+            return (tool.code, tool.output.split(separator: "\n"))
+        }
+
+        /// Returns the matching lines and requires the result to be complete.
+        private static func found(_ stream: GrepStream) async throws -> [String] {
+            var lines: [String] = []
+            for try await event in stream {
+                switch event {
+                case .hit(let hit):
+                    lines += hit.lines.map { String(decoding: $0.text, as: UTF8.self) }
+                case .summary(let summary): try #require(summary.isComplete)
+                }
+            }
+            return lines
+        }
+
+        private static let allNew = keys.map { "\($0):new needle" }
+
+        @Test("a grep with minimum versions skips a stale owner, on every front end (G4)")
+        func skipsStaleOwner() async throws {
+            // No node is declared dead, so the partition goes unnoticed by the failure detector.
+            let quiet = ["--gossip-suspicion-multiplier", "40", "--gossip-probe-interval", "10s"]
+            try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
+                try await withClient(cluster.proxy(0)) { client in
+                    _ = try await Self.write("old", client.session(), .all)
+                }
+                for peer in ["n1", "n2"] {
+                    try await Self.chaos(cluster, 2, ["partition", "--peer", peer])
+                }
+                let seen = try await withClient(cluster.proxy(0)) { client in
+                    try await Self.write("new", client.session(), .quorum)
+                }
+                // n1 knows which writes n3 missed; n2 does not.
+                try await Self.chaos(cluster, 2, ["heal", "--peer", "n2"])
+                let named = try await Self.grep(cluster, 1, atLeast: seen)
+                try #require(named.code == 0 && named.lines == Self.allNew.map { $0[...] })
+                try Self.expectNew(cluster, 1, atLeast: seen)
+                try await withClient(cluster.proxy(1)) { client in
+                    let session = client.session()
+                    var query = GrepQuery("[a-z]+ needle")
+                    query.atLeast = seen
+                    let allNew = Self.keys.map { "new needle of \($0)" }
+                    try #require(try await Self.found(session.grep(query)) == allNew)
+                    // The session remembers the versions that its last grep returned.
+                    query.atLeast = []
+                    try #require(try await Self.found(session.grep(query)) == allNew)
+                }
+                // Confirm that n3 was stale throughout: a grep without minimum versions finds old
+                // values.
+                let plain = try await Self.grep(cluster, 1)
+                let old = plain.lines.count { $0.hasSuffix("old needle") }
+                try #require(plain.code == 0 && (1..<Self.keys.count).contains(old))
+            }
+        }
+
+        private static func expectNew(
+            _ cluster: ProcessCluster, _ index: Int, atLeast seen: [GrepQuery.KeyVersion]
+        ) throws {
+            let arguments = seen.flatMap { ["ATLEAST", "\($0.key)", "\($0.version)"] }
+            let reply = try cluster.redis(index).call(["GREP", "new needle", "FILES"] + arguments)
+            let found = reply.elements?.first?.elements?.compactMap(\.text)
+            try #require(found == keys, "\(reply)")
+            let parameters = seen.map { "&atleast=\($0.key)%3D\($0.version)" }.joined()
+            let body = try cluster.http(
+                index, "/v1/grep?pattern=new%20needle&count\(parameters)"
+            ).body
+            try #require(body.contains("{\"type\":\"summary\",\"complete\":true,"), "\(body)")
+            try #require(body.contains("\"documents\":\(keys.count),"), "\(body)")
+        }
+
+        @Test("a session's grep sees its own writes; a stale result is marked incomplete (G4)")
+        func stale() async throws {
+            try await ProcessCluster.run(arguments: Self.withoutRepair) { cluster in
+                let seen = try await withClient(cluster.proxy(0)) { client in
+                    let session = client.session()
+                    _ = try await Self.write("old", session, .all)
+                    try await Self.chaos(cluster, 2, ["partition"])
+                    for index in 0..<3 {
+                        try await eventually("n\(index + 1) detects the partition") {
+                            try cluster.http(index, "/metrics").body.contains(
+                                "grepvine_members{state=\"dead\"} \(index == 2 ? 2 : 1)\n")
+                        }
+                    }
+                    let seen = try await Self.write("new", session, .quorum)
+                    let found = try await Self.found(session.grep(GrepQuery("needle")))
+                    try #require(found == Self.keys.map { "new needle of \($0)" })
+                    return seen
+                }
+                // The isolated n3 has the old values. After a second of isolation it also reports
+                // that it may have missed writes.
+                let plain = try await Self.grep(cluster, 2)
+                try #require([0, 3].contains(plain.code))
+                try #require(plain.lines.allSatisfy { $0.hasSuffix(":old needle") })
+                let named = try await Self.grep(cluster, 2, atLeast: seen)
+                try #require(named.code == 3 && named.lines.count == 1, "\(named.lines)")
+                try #require(named.lines[0].contains("or lack the version given by --at-least: "))
+                let metrics = try cluster.http(2, "/metrics").body
+                try #require(
+                    metrics.contains("\ngrepvine_grep_incomplete_total{reason=\"stale\"} 1\n"))
+                try await Self.chaos(cluster, 2, ["heal"])
+                try await eventually("n3 has the new values") {
+                    let again = try await Self.grep(cluster, 2, atLeast: seen)
+                    return again.code == 0 && again.lines == Self.allNew.map { $0[...] }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineDataTypes
+
+@Suite("Geospatial, HyperLogLog and LCS commands")
+struct GeoHyperLogLogLCSTests {
+    private static func run(_ commands: String) -> String {
+        var transaction = TransactionContext(
+            [:], .init(now: WallTime(milliseconds: 1), maxValueSize: 1 << 20))
+        var reply = CommandReply.null
+        for command in commands.split(separator: ";") {
+            let arguments = command.split(separator: " ").map { Array($0.utf8) }
+            reply = transaction.perform(arguments)
+            while case .keys(let keys)? = transaction.missingInput {
+                transaction = TransactionContext(
+                    transaction.values.merging(keys.map { ($0, nil) }) { first, _ in first },
+                    transaction.context)
+                reply = transaction.perform(arguments)
+            }
+        }
+        return reply.text()
+    }
+
+    private static let sicily =
+        "geoadd s 13.361389 38.115556 Palermo 15.087269 37.502669 Catania;"
+
+    @Test(
+        "geospatial commands reply as in Redis",
+        arguments: [
+            ("geodist s Palermo Catania", "166274.1516"),
+            ("geodist s Palermo Catania km", "166.2742"), ("geodist s Palermo Rome", "-"),
+            ("geohash s Palermo Catania Rome", "[sqc8b49rny0 sqdtr74hyu0 -]"),
+            ("geopos s Palermo Rome", "[[13.361389338970184 38.1155563954963] -]"),
+            ("geosearch s fromlonlat 15 37 byradius 200 km asc", "[Catania Palermo]"),
+            ("geosearch s fromlonlat 15 37 bybox 400 400 km desc count 1", "[Palermo]"),
+            ("geosearch s frommember Palermo bybox 10 10 km withdist", "[[Palermo 0.0000]]"),
+            ("geosearch s frommember Rome byradius 1 m", "ERR member Rome does not exist"),
+            ("georadius s 15 37 100 km withhash", "[[Catania 3479447370796909]]"),
+            ("georadiusbymember s Palermo 9 mi store t;zscore t Palermo", "3479099956230698"),
+            ("geosearchstore t s fromlonlat 15 37 byradius 200 km storedist;zcard t", "2"),
+            ("geoadd s 181 0 x", "ERR invalid longitude,latitude pair 181,0"),
+            (
+                "geosearch s byradius 1 m asc withdist",
+                "ERR exactly one of FROMMEMBER or FROMLONLAT"
+            ),
+        ])
+    func geoCommands(_ command: String, _ reply: String) {
+        #expect(Self.run(Self.sicily + command).hasPrefix(reply))
+    }
+
+    @Test("a position decoded from its geohash score is within 0.6 m of the original")
+    func scores() {
+        for longitude in stride(from: -180.0, through: 180, by: 7.3) {
+            for latitude in stride(from: -85.0, through: 85, by: 7.3) {
+                guard let point = GeoPoint(longitude: longitude, latitude: latitude) else {
+                    Issue.record("valid coordinates \(longitude), \(latitude) were rejected")
+                    return
+                }
+                let decoded = GeoPoint(score: Double(point.score))
+                #expect(point.distance(to: decoded) < 0.6, "at \(longitude), \(latitude)")
+            }
+        }
+    }
+
+    /// The bytes that Valkey 9.1 stores after `PFADD p 0 1 2 3 4 5 6 7 8 9`.
+    private static let digits: [UInt8] = [
+        0x48, 0x59, 0x4c, 0x4c, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80, 0x41, 0xee, 0x84, 0x48, 0x23,
+        0x80, 0x53, 0x51, 0x80, 0x4c, 0xe0, 0x80, 0x40, 0x92, 0x80, 0x48, 0xca, 0x8c, 0x43, 0x73,
+        0x80, 0x42, 0xd7, 0x80, 0x42, 0x12, 0x8c, 0x40, 0xcf, 0x84, 0x43, 0x22,
+    ]
+
+    @Test("a HyperLogLog uses Redis's encoding and estimates within 2.5 %")
+    func hyperLogLog() throws {
+        var estimate = HyperLogLog()
+        let isNew = (0..<10).map { estimate.add(Array("\($0)".utf8)) }
+        #expect(!isNew.contains(false))
+        let again = estimate.add(Array("3".utf8))
+        #expect(!again)
+        #expect(estimate.encoded() == Self.digits)
+        #expect(HyperLogLog(decoding: Self.digits)?.estimate == 10)
+        for count in [1_000, 20_000, 100_000] {
+            var many = HyperLogLog()
+            for number in 0..<count { _ = many.add(Array("element \(number)".utf8)) }
+            #expect(abs(many.estimate - Int64(count)) < Int64(count / 40), "of \(count)")
+            let decoded = try #require(HyperLogLog(decoding: many.encoded()))
+            #expect(decoded.registers == many.registers)
+        }
+    }
+
+    @Test("PFCOUNT and PFMERGE estimate the union of several keys")
+    func merged() {
+        #expect(Self.run("pfadd a 1 2 3;pfadd b 3 4;pfcount a b") == "4")
+        #expect(Self.run("pfadd a 1 2 3;pfadd b 3 4;pfmerge c a b;pfcount c") == "4")
+        #expect(Self.run("pfadd a;pfadd a") == "0")
+        #expect(Self.run("set a x;pfadd a 1").hasPrefix("WRONGTYPE"))
+    }
+
+    @Test("a truncated or overlong HyperLogLog is rejected")
+    func corruptHyperLogLog() {
+        for count in Self.digits.indices {
+            #expect(HyperLogLog(decoding: Array(Self.digits.prefix(count))) == nil)
+        }
+        #expect(HyperLogLog(decoding: Self.digits + [0]) == nil)
+    }
+
+    @Test(
+        "LCS replies as in Redis",
+        arguments: [
+            ("", "mytext"), (" len", "6"),
+            (" idx", "[matches [[[4 7] [5 8]] [[2 3] [0 1]]] len 6]"),
+            (" idx minmatchlen 4 withmatchlen", "[matches [[[4 7] [5 8] 4]] len 6]"),
+            (" len idx", "ERR If you want both"),
+        ])
+    func longestCommonSubsequence(_ options: String, _ reply: String) {
+        let values = "set a ohmytext;set b mynewtext;"
+        #expect(Self.run(values + "lcs a b" + options).hasPrefix(reply))
+    }
+}

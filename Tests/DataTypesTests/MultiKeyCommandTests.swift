@@ -1,0 +1,180 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineDataTypes
+
+/// Checks the replies and stored values of multi-key commands against Redis's behaviour.
+@Suite("Multi-key commands")
+struct MultiKeyCommandTests {
+    private static let now = WallTime(milliseconds: 1_000_000)
+
+    /// Runs semicolon-separated commands, one second apart, on the initially absent keys `a` to `e`
+    /// and returns the replies.
+    private static func replies(_ commands: String) -> [String] {
+        var values: [Key: StoredValue?] = [:]
+        for key in ["a", "b", "c", "d", "e"] as [Key] { values[key] = .some(nil) }
+        var time = now
+        return commands.split(separator: ";").map { command in
+            var transaction = TransactionContext(
+                values, AtomicCommand.Context(now: time, maxValueSize: 10_000))
+            let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
+            #expect(transaction.missingInput == nil)
+            values = transaction.values
+            time = time + .seconds(1)
+            return reply.text()
+        }
+    }
+
+    @Test("RPOPLPUSH, RENAME and COPY transfer values between keys")
+    func moves() {
+        let commands = "RPUSH a 1 2;RPOPLPUSH a b;RENAME b c;COPY c b;EXISTS a b c;DEL a b c"
+        #expect(Self.replies(commands) == ["2", "2", "OK", "1", "3", "3"])
+    }
+
+    @Test("a command reports the keys that it needs and that have not been read yet")
+    func missingKeys() {
+        let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)
+        var transaction = TransactionContext([:], context)
+        _ = transaction.perform(["zunionstore", "a", "2", "b", "c"].map { Array($0.utf8) })
+        #expect(transaction.missingInput == .keys(["b", "c"]))
+    }
+
+    @Test(
+        "unions, intersections and differences of sets and sorted sets match Redis",
+        arguments: [
+            ("ZUNION 2 a b WITHSCORES", "[x 1 z 5 y 12]"), ("ZINTER 2 a b WITHSCORES", "[y 12]"),
+            ("ZINTER 2 a b WEIGHTS 2 1 WITHSCORES", "[y 14]"), ("ZDIFF 2 a b", "[x]"),
+            ("ZUNION 2 a b AGGREGATE MAX WITHSCORES", "[x 1 z 5 y 10]"),
+            ("ZUNION 3 a b c WITHSCORES", "[w 1 x 2 z 5 y 12]"), ("ZINTERCARD 2 a b", "1"),
+            ("ZUNIONSTORE d 2 a b", "3"), ("ZDIFFSTORE a 2 a b", "1"), ("SINTERCARD 1 c", "2"),
+            ("SINTERCARD 1 c LIMIT 1", "1"), ("ZRANGESTORE d b 0 0", "1"),
+            ("ZMPOP 2 e b MAX", "[b [[y 10]]]"), ("ZMPOP 1 e MIN", "-"),
+            ("ZUNION 0 a", "ERR at least 1 input key is needed for 'zunion' command"),
+            ("ZUNION 9 a", "ERR syntax error"),
+            ("ZUNION 1 a WEIGHTS", "ERR wrong number of arguments"),
+        ])
+    func combinations(_ command: String, _ reply: String) {
+        let before = "ZADD a 1 x 2 y;ZADD b 10 y 5 z;SADD c w x;"
+        #expect(Self.replies(before + command).last == reply)
+    }
+
+    @Test(
+        "SORT, LMPOP and key introspection commands reply as in Redis",
+        arguments: [
+            ("SORT a", "[1 2 10]"), ("SORT a DESC LIMIT 0 2", "[10 2]"),
+            ("SORT a ALPHA", "[1 10 2]"),
+            ("SORT b", "ERR One or more scores can't be converted into double"),
+            ("SORT b ALPHA GET # GET nowhere", "[x - y -]"), ("SORT a STORE d", "3"),
+            ("SORT a BY nosort", "[10 1 2]"), ("SORT_RO a STORE d", "ERR syntax error"),
+            ("LMPOP 2 e a LEFT COUNT 2", "[a [10 1]]"), ("LMPOP 1 e LEFT", "-"),
+            ("BLMPOP 0 2 e a RIGHT", "[a [2]]"), ("OBJECT ENCODING a", "listpack"),
+            ("OBJECT ENCODING e", "-"), ("MEMORY USAGE e", "-"),
+        ])
+    func lists(_ command: String, _ reply: String) {
+        #expect(Self.replies("RPUSH a 10 1 2;RPUSH b y x;" + command).last == reply)
+    }
+
+    @Test("SORT BY and GET look up weights and values in other keys")
+    func sortByPattern() {
+        let commands = "RPUSH e a b;HSET a n 2 v x;HSET b n 1 v y;SORT e BY *->n GET *->v GET #"
+        #expect(Self.replies(commands).last == "[y b x a]")
+    }
+
+    @Test("BITOP combines the bits of several values")
+    func bits() {
+        let commands =
+            "SET a abc;SET b ab;BITOP AND c a b;GET c;BITOP XOR c a a;GET c;BITOP NOT d e"
+        #expect(
+            Self.replies(commands)
+                == ["OK", "OK", "3", "ab\0", "3", "\0\0\0", "0"])
+    }
+
+    @Test("a consumer group delivers each entry to one consumer and tracks it until XACK")
+    func consumerGroups() {
+        let replies = Self.replies(
+            """
+            XGROUP CREATE a g $ MKSTREAM;XADD a 1-1 f 1;XADD a 1-2 f 2;XADD a 1-3 f 3;\
+            XREADGROUP GROUP g ann COUNT 2 STREAMS a >;XREADGROUP GROUP g bob STREAMS a >;\
+            XREADGROUP GROUP g bob STREAMS a >;XACK a g 1-1 9-9;XPENDING a g;\
+            XREADGROUP GROUP g ann STREAMS a 0;XCLAIM a g bob 0 1-2;XPENDING a g - + 9 bob;\
+            XAUTOCLAIM a g ann 3000 0;XDEL a 1-2;XREADGROUP GROUP g bob STREAMS a 0;\
+            XAUTOCLAIM a g ann 0 0;XINFO CONSUMERS a g;XGROUP DELCONSUMER a g ann;XGROUP DESTROY a g
+            """)
+        #expect(
+            replies == [
+                "OK", "1-1", "1-2", "1-3", "[a [[1-1 [f 1]] [1-2 [f 2]]]]", "[a [[1-3 [f 3]]]]",
+                "-",
+                "1", "[2 1-2 1-3 [[ann 1] [bob 1]]]", "[a [[1-2 [f 2]]]]", "[[1-2 [f 2]]]",
+                "[[1-2 bob 1000 3] [1-3 bob 6000 1]]", "[0-0 [[1-3 [f 3]]] []]", "1",
+                "[a [[1-2 -]]]", "[0-0 [[1-3 [f 3]]] [1-2]]",
+                "[[name ann pending 1 idle 1000 inactive 1000]"
+                    + " [name bob pending 0 idle 6000 inactive 6000]]",
+                "1", "1",
+            ])
+    }
+
+    @Test("a stream tracks added and deleted entries and can be read from either end")
+    func streamMetadata() {
+        let replies = Self.replies(
+            """
+            XADD a 1-1 f 1;XADD a 1-2 f 2;XADD a 2-0 f 3;XADD a 3-0 f 4;XDEL a 1-2 9-9;\
+            XTRIM a MAXLEN 2;XINFO STREAM a;XREVRANGE a + - COUNT 1;XRANGE a (2-0 +;\
+            XREAD STREAMS a +;XDEL a 3-0;XADD a 3-* f 5;XTRIM a MINID 3-1;XLEN a;\
+            XSETID a 5-0 ENTRIESADDED 9 MAXDELETEDID 4-0;XINFO STREAM a FULL
+            """)
+        let expected = """
+            1;1;[length 2 radix-tree-keys 1 radix-tree-nodes 2 last-generated-id 3-0 \
+            max-deleted-entry-id 1-2 entries-added 4 recorded-first-entry-id 2-0 groups 0 \
+            first-entry [2-0 [f 3]] last-entry [3-0 [f 4]]];[[3-0 [f 4]]];[[3-0 [f 4]]];\
+            [a [[3-0 [f 4]]]];1;3-1;1;1;OK;\
+            [length 1 radix-tree-keys 1 radix-tree-nodes 2 last-generated-id 5-0 \
+            max-deleted-entry-id 4-0 entries-added 9 recorded-first-entry-id 3-1 \
+            entries [[3-1 [f 5]]] groups []]
+            """
+        #expect(replies.dropFirst(4).joined(separator: ";") == expected)
+    }
+
+    @Test(
+        "invalid stream and consumer group commands return the expected errors",
+        arguments: [
+            ("XGROUP CREATE a g 0", "ERR The XGROUP subcommand requires the key to exist."),
+            ("XREADGROUP GROUP g r STREAMS b >", "NOGROUP No such key or consumer group 'g'"),
+            ("XGROUP CREATE b h 0", "BUSYGROUP Consumer Group name already exists"),
+            ("XREAD STREAMS b 0 0", "ERR Unbalanced 'xread' list of streams"),
+            ("XREAD STREAMS b x", "ERR Invalid stream ID"), ("XINFO STREAM a", "ERR no such key"),
+        ])
+    func streamErrors(_ command: String, _ reply: String) {
+        let text = Self.replies("XGROUP CREATE b h 0 MKSTREAM;" + command).last ?? ""
+        #expect(text.hasPrefix(reply), "\(text)")
+    }
+
+    @Test("key positions are correct when a group or key is named like an option")
+    func keyPositions() throws {
+        let keyPositions = { (command: String) throws -> [Int] in
+            let arguments = command.split(separator: " ").map { Array($0.utf8) }
+            let name = String(decoding: arguments[0], as: UTF8.self)
+            let spec = try #require(TransactionContext.commands.first { $0.name == name })
+            return Array(spec.keys.movable.positions(in: arguments.count) { arguments[$0] })
+        }
+        #expect(try keyPositions("xreadgroup GROUP streams me STREAMS a b > >") == [5, 6])
+        #expect(try keyPositions("xread BLOCK 0 streams a b 0 0") == [4, 5])
+        #expect(try keyPositions("sort store DESC") == [])
+        #expect(try keyPositions("sort store DESC store b") == [4])
+        #expect(try keyPositions("zunion 2 a b WITHSCORES") == [2, 3])
+        #expect(try keyPositions("zunion 9 a b") == [2, 3])
+    }
+
+    @Test("a blocking XREAD resolves $ to the last entry ID at the time of the first call")
+    func latest() {
+        let context = AtomicCommand.Context(now: Self.now, maxValueSize: 1000)
+        let nothing: StoredValue? = nil
+        var transaction = TransactionContext(["a": nothing], context)
+        _ = transaction.perform(["xadd", "a", "5-1", "f", "1"].map { Array($0.utf8) })
+        let command = ["xread", "BLOCK", "0", "STREAMS", "a", "$"].map { Array($0.utf8) }
+        #expect(transaction.perform(command) == .null)
+        #expect(transaction.rewrittenCommand == command.dropLast() + [Array("5-1".utf8)])
+        _ = transaction.perform(["xadd", "a", "5-2", "f", "2"].map { Array($0.utf8) })
+        #expect(
+            transaction.perform(transaction.rewrittenCommand ?? []).text() == "[a [[5-2 [f 2]]]]")
+    }
+}

@@ -1,0 +1,119 @@
+import GrepvineDistCore
+import Testing
+
+@Suite("Paxos promises (C2)")
+struct PaxosPromisesTests {
+    private static let hash = KeyHash(bits: 7)
+    private static let start = Instant(nanoseconds: 1_000_000_000)
+
+    private static func version(_ clock: UInt64) -> Version {
+        Version(clock: HybridClock(rawValue: clock), origin: 1)
+    }
+
+    private static func grant(_ clock: UInt64, to promises: inout PaxosPromises) -> Bool {
+        promises.grant(version(clock), "key", hash, now: start)
+    }
+
+    @Test("only a ballot at least as high as the promised one is granted")
+    func highestWins() {
+        var promises = PaxosPromises()
+        #expect(Self.grant(5, to: &promises))
+        #expect(Self.grant(5, to: &promises), "a repeated prepare is granted")
+        #expect(!Self.grant(4, to: &promises))
+        #expect(Self.grant(6, to: &promises))
+        #expect(promises.ballot(of: Self.hash) == Self.version(6))
+    }
+
+    @Test("a write clears promises up to its version; a release clears only its own")
+    func ends() {
+        var promises = PaxosPromises()
+        _ = Self.grant(5, to: &promises)
+        promises.end(upTo: Self.version(4), of: Self.hash)
+        promises.release(Self.version(6), of: Self.hash)
+        #expect(promises.ballot(of: Self.hash) == Self.version(5))
+        promises.release(Self.version(5), of: Self.hash)
+        #expect(promises.isEmpty)
+        _ = Self.grant(5, to: &promises)
+        promises.end(upTo: Self.version(6), of: Self.hash)
+        #expect(promises.isEmpty)
+    }
+
+    @Test("releasing a higher ballot restores the promise that it preempted")
+    func preempted() {
+        var promises = PaxosPromises()
+        for ballot in [UInt64(5), 6, 7] { _ = Self.grant(ballot, to: &promises) }
+        promises.release(Self.version(7), of: Self.hash)
+        #expect(promises.ballot(of: Self.hash) == Self.version(6))
+        promises.release(Self.version(5), of: Self.hash)
+        #expect(promises.ballot(of: Self.hash) == Self.version(6))
+        promises.release(Self.version(6), of: Self.hash)
+        #expect(promises.isEmpty)
+
+        for ballot in [UInt64(5), 6, 7] { _ = Self.grant(ballot, to: &promises) }
+        promises.end(upTo: Self.version(6), of: Self.hash)
+        promises.release(Self.version(7), of: Self.hash)
+        #expect(promises.isEmpty)
+    }
+
+    @Test("a read repair invalidates lower promises, so a release does not restore them")
+    func invalidated() {
+        var promises = PaxosPromises()
+        for ballot in [UInt64(5), 7] { _ = Self.grant(ballot, to: &promises) }
+        promises.recordReadRepair(Self.version(4), of: Self.hash)
+        promises.release(Self.version(7), of: Self.hash)
+        #expect(promises.ballot(of: Self.hash) == Self.version(7))
+        let due = promises.overdue(since: Self.start, now: Self.start + .milliseconds(1))
+        #expect(due.keys == ["key"], "the key is due to be rewritten unchanged")
+    }
+
+    @Test("an overdue promise is reported once per interval and stays in force (C4)")
+    func overdue() {
+        var promises = PaxosPromises()
+        _ = Self.grant(5, to: &promises)
+        let later = Self.start + .seconds(1)
+        #expect(promises.overdue(since: Self.start + .milliseconds(-1), now: later).keys.isEmpty)
+        #expect(promises.overdue(since: Self.start, now: later).keys == ["key"])
+        #expect(promises.overdue(since: Self.start, now: later).keys.isEmpty)
+        #expect(promises.ballot(of: Self.hash) == Self.version(5))
+    }
+
+    @Test("a transaction's intent cannot be preempted until its outcome is known")
+    func transactionIntents() {
+        var promises = PaxosPromises()
+        let transaction = CommitRecord.ID(
+            partition: Partition(number: 3), index: 1, ballot: Self.version(5))
+        let partition = Partition(of: "key")
+        let isGranted = promises.grant(
+            Self.version(5), "key", Self.hash, for: transaction, now: Self.start)
+        #expect(isGranted)
+        #expect(!Self.grant(6, to: &promises))
+        let later = Self.start + .seconds(1)
+        #expect(promises.hasUnresolvedTransaction(partition, after: .start, before: later))
+        #expect(!promises.hasUnresolvedTransaction(partition, after: .start, before: Self.start))
+        #expect(
+            !promises.hasUnresolvedTransaction(transaction.partition, after: .start, before: later))
+        #expect(promises.lowestTransactionBallot == Self.version(5).clock)
+        let overdue = promises.overdue(since: Self.start, now: later)
+        #expect(overdue.keys.isEmpty && overdue.transactions == [transaction])
+        promises.clearIntents(of: transaction)
+        #expect(promises.overdue(since: Self.start, now: later).keys == ["key"])
+        #expect(promises.lowestTransactionBallot == nil)
+        #expect(Self.grant(6, to: &promises))
+    }
+
+    @Test("a replica holds at most 65,536 promises (W6)")
+    func capacity() {
+        var promises = PaxosPromises()
+        for number in 0..<65_536 as Range<UInt64> {
+            let isGranted = promises.grant(
+                Self.version(5), "key", KeyHash(bits: number), now: Self.start)
+            guard isGranted else {
+                Issue.record("refused at \(number)")
+                return
+            }
+        }
+        let next = KeyHash(bits: 65_536)
+        let isGranted = promises.grant(Self.version(5), "key", next, now: Self.start)
+        #expect(!isGranted)
+    }
+}

@@ -1,0 +1,127 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+@Suite("Readiness and diagnostics")
+struct ReadinessTests {
+    private static let seed = Address(host: "127.0.0.1", port: 1)
+
+    @Test("a waiting node diagnoses its seeds every 30 seconds and logs the result")
+    func seeds() {
+        let test = TestNode {
+            $0.seeds = [Self.seed]
+            $0.expectedNodes = 3
+        }
+        func diagnoses() -> Int {
+            test.effects.count { if case .diagnoseSeeds([Self.seed]) = $0 { true } else { false } }
+        }
+        test.advance(.seconds(9))
+        #expect(diagnoses() == 0)
+        test.advance(.seconds(62))
+        #expect(diagnoses() == 3)
+        test.node.effects = []
+        let finding = SeedDiagnosis(seed: Self.seed, text: "connection refused")
+        test.node.handle(.seedsDiagnosed([finding]), at: test.now)
+        let event = Self.logged(test).first
+        #expect(event?.level == .warning)
+        #expect(event?.name == "seeds-unreachable")
+        #expect(event?.fields.last == .init(name: "127.0.0.1:1", value: "connection refused"))
+        #expect(test.notReadyReason?.contains("127.0.0.1:1: connection refused") == true)
+    }
+
+    @Test(
+        "a member is ready while it reaches a majority of the owners",
+        arguments: [2, 3, 5])
+    func quorum(_ count: Int) throws {
+        let test = try Self.member(of: count, bootEpoch: 7)
+        let majority = count / 2 + 1
+        for number in 2...count {
+            #expect(
+                test.notReadyReason?.contains("reaches \(number - 1) of the \(count) owners")
+                    == true)
+            test.node.handle(.linkUp(Self.id(number)), at: test.now)
+            if number == majority { break }
+        }
+        #expect(test.notReadyReason == nil)
+        test.node.handle(.linkDown(Self.id(2)), at: test.now)
+        #expect(test.notReadyReason?.contains("missing n2") == true)
+    }
+
+    @Test(
+        "recovery warns of data loss if all other owners restarted too (R5)",
+        arguments: [true, false])
+    func nothingToRecover(areOthersRecovering: Bool) throws {
+        let test = try Self.member(of: 3, bootEpoch: 6)
+        for number in 2...3 { test.node.handle(.linkUp(Self.id(number)), at: test.now) }
+        for _ in 0..<200 where test.node.replica.recoveringCount > 0 {
+            for _ in 0..<40 { Self.replyToPulls(of: test, isRecovering: areOthersRecovering) }
+            test.advance(.milliseconds(100))
+        }
+        #expect(test.node.replica.recoveringCount == 0)
+        let event = Self.logged(test).first { $0.name == "recovery-finished" }
+        #expect(event?.level == (areOthersRecovering ? .warning : .info))
+        #expect(event?.fields.first == .init(name: "documents", value: 0))
+        #expect(event?.fields.contains { $0.name == "hint" } == areOthersRecovering)
+    }
+
+    @Test("peer warnings are logged once a minute with a count of suppressed lines")
+    func limited() throws {
+        let test = try Self.member(of: 3, bootEpoch: 7)
+        test.node.effects = []
+        for _ in 0..<130 {
+            test.node.context.warn(of: PeerWarning(peer: Self.id(2), name: "peer-slow"))
+            test.advance(.seconds(1))
+        }
+        let lines = Self.logged(test).filter { $0.name == "peer-slow" }
+        #expect(lines.count == 3)
+        #expect(lines.last?.fields.last == .init(name: "suppressed", value: 59))
+    }
+
+    private static func id(_ number: Int) -> NodeID { NodeID(high: UInt64(number), low: 1) }
+
+    private static func logged(_ test: TestNode) -> [LogEvent] {
+        test.effects.compactMap { if case .log(let event) = $0 { event } else { nil } }
+    }
+
+    /// Returns a node that has adopted a topology of `count` members, all listed with `bootEpoch`.
+    private static func member(of count: Int, bootEpoch: UInt64) throws -> TestNode {
+        let test = TestNode { $0.seeds = [seed] }
+        let members = (1...count).map { number in
+            Member(
+                id: id(number), name: "n\(number)",
+                address: Address(host: "10.0.0.\(number)", port: 7946), bootEpoch: bootEpoch)
+        }
+        let topology = Topology.initial(
+            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3)
+        test.learnTime()
+        test.node.adopt(topology)
+        try #require(test.topology == topology)
+        return test
+    }
+
+    /// Replies to all pending pulls as owners whose partitions are empty.
+    private static func replyToPulls(of test: TestNode, isRecovering: Bool) {
+        var pulls: [(NodeID, UInt64)] = []
+        for peer in test.node.peers.all {
+            peer.outbox.drain { bytes in
+                var rest = bytes
+                while case .frame(let header, _, let length) = FrameDecoder().decode(rest) {
+                    if header.kind == PeerMessageKind.pull.rawValue {
+                        pulls.append((peer.id, header.requestID))
+                    }
+                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+                }
+            }
+        }
+        for (peer, request) in pulls {
+            let header = FrameHeader(kind: PeerMessageKind.pullReply.rawValue, requestID: request)
+            PullReplyMessage(.equal, isRecovering: isRecovering, horizon: .none).encoded()
+                .withUnsafeBytes {
+                    test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
+                }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+@testable import GrepvineScan
+
+/// A record store with trigram indexing and search, all run on the calling thread.
+final class SearchFixture {
+    var store: RecordStore
+    /// The expected contents of the store.
+    private(set) var documents: [Key: (value: [UInt8], version: Version)] = [:]
+    private var clock: UInt64 = 1
+    /// Index tasks that were scheduled and have not run yet.
+    private var tasks: [IndexTask] = []
+    private let blockSize: Int
+    private(set) var attached = 0
+
+    init(segmentSize: Int = 1 << 14, blockSize: Int = 512, seed: UInt64 = 1) {
+        store = RecordStore(
+            configuration: StoreConfiguration(
+                segmentSize: segmentSize, firstSegmentSize: 4096, seed: seed))
+        self.blockSize = blockSize
+    }
+
+    func set(_ key: Key, _ value: [UInt8]) {
+        let version = merge(key, .value, value)
+        documents[key] = (value, version)
+    }
+
+    func delete(_ key: Key) {
+        _ = merge(key, .tombstone, [])
+        documents[key] = nil
+    }
+
+    private func merge(_ key: Key, _ kind: RecordKind, _ value: [UInt8]) -> Version {
+        clock += 1
+        let version = Version(clock: HybridClock(rawValue: clock), origin: 1)
+        let outcome = key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
+                return store.merge(
+                    key: key, hash: hash, version: version, kind: kind, value: value)
+            }
+        }
+        precondition(outcome == .accepted)
+        return version
+    }
+
+    /// Advances indexing by ten ticks and schedules at most one segment.
+    func scheduleIndexing() {
+        for _ in 0..<10 { store.tickIndexing() }
+        if let order = store.nextToIndex() {
+            tasks.append(IndexTask(order: order, blockSize: blockSize))
+        }
+    }
+
+    /// Runs the oldest scheduled index task and attaches its index to the store.
+    func finishOne() {
+        guard !tasks.isEmpty else { return }
+        let report = tasks.removeFirst().run()
+        if let index = report.index, store.attach(index, to: report.order) { attached += 1 }
+    }
+
+    /// Indexes every eligible segment.
+    func indexAll() {
+        for _ in 0..<11 { store.tickIndexing() }
+        while let order = store.nextToIndex() {
+            tasks.append(IndexTask(order: order, blockSize: blockSize))
+            finishOne()
+        }
+    }
+
+    /// Returns a snapshot of the segments to search, with or without their indexes.
+    func snapshot(withIndex: Bool) -> [SegmentSnapshot] {
+        withIndex ? store.snapshot() : store.snapshot().map(\.withoutIndex)
+    }
+
+    static func run(
+        _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
+        partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
+    ) throws -> (hits: [DocumentHit], work: SearchStats) {
+        let (hits, last) = try report(query, snapshot, partitions: partitions, after: after)
+        return (hits, last.work)
+    }
+
+    /// Runs a search to completion and returns all hits and the last report.
+    static func report(
+        _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
+        partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
+    ) throws -> (hits: [DocumentHit], last: SearchReport) {
+        var search = try SnapshotSearch(
+            SearchTask(
+                id: 1, query: query, partitions: partitions, after: after,
+                time: WallTime(milliseconds: 1), snapshot: snapshot, timeout: .seconds(60),
+                maxBytes: query.maxBytes))
+        var hits: [DocumentHit] = []
+        while true {
+            let report = search.report(shouldStop: { false }, shouldYield: { false })
+            hits += report.hits
+            if report.state.isFinal { return (hits, report) }
+        }
+    }
+
+    /// Returns the reference result, computed by matching each document in turn.
+    func expected(
+        _ query: GrepQuery, partitions: PartitionSet = PartitionSet(Partition.all),
+        after: Key? = nil
+    ) throws -> [DocumentHit] {
+        var matcher = try LineMatcher(query)
+        var hits: [DocumentHit] = []
+        for key in documents.keys.sorted() {
+            guard partitions.contains(Partition(of: key)), after.map({ $0 < key }) ?? true,
+                key.bytes.starts(with: query.keyPrefix), let document = documents[key]
+            else { continue }
+            if let hit = matcher.search(
+                document.value.span.bytes, key: key, version: document.version)
+            {
+                hits.append(hit)
+            }
+        }
+        return hits
+    }
+}

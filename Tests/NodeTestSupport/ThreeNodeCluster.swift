@@ -1,0 +1,109 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+@testable import GrepvineEngine
+
+/// Three connected test nodes. Frames are delivered only when the test calls `exchange()`.
+final class ThreeNodeCluster {
+    let nodes: [TestNode]
+    /// A Redis connection to the first node.
+    let client: TestRedisClient
+    /// The indexes of the nodes whose incoming and outgoing frames are dropped.
+    var isolated: Set<Int> = []
+    /// A link whose frames are held in the sender's outbox.
+    var delayed: (from: Int, to: Int)?
+
+    private static let ids = (1...3).map { NodeID(high: UInt64($0), low: 1) }
+
+    /// Creates the cluster.
+    ///
+    /// - Parameter owners: The replication factor. The first node is an owner only when this is 3.
+    init(owners: Int = 3, _ configure: (inout NodeConfiguration) -> Void = { _ in }) {
+        nodes = Self.ids.map { id in TestNode(id: id, configure) }
+        client = TestRedisClient(nodes[0])
+        let members = Self.ids.map { id in
+            Member(
+                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                bootEpoch: 7)
+        }
+        for test in nodes {
+            test.node.context.topology = Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: owners,
+                members: members,
+                ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
+            test.node.context.isSoleOwner = false
+            test.node.context.updatePeers()
+            test.node.replica.startHistory(after: HybridClock(rawValue: 0))
+            for id in Self.ids where id != test.node.id {
+                test.node.handle(
+                    .linkUp(id, protocolVersion: ProtocolVersion.batchedValueReads), at: test.now)
+            }
+            test.learnTime()
+        }
+        _ = exchange()
+    }
+
+    /// Delivers frames until all outboxes are drained, and returns the frame count per kind.
+    func exchange() -> [PeerMessageKind: Int] {
+        var counts: [PeerMessageKind: Int] = [:]
+        var hasMoved = true
+        while hasMoved {
+            hasMoved = false
+            for (index, test) in nodes.enumerated() {
+                for peer in test.node.peers.all where !peer.outbox.isEmpty {
+                    let target = Int(peer.id.high) - 1
+                    if let delayed, delayed == (index, target) { continue }
+                    hasMoved = true
+                    var frames: [UInt8] = []
+                    peer.outbox.drain { frames = Array($0) }
+                    if isolated.contains(target) || isolated.contains(index) { continue }
+                    for (kind, count) in deliver(frames, from: test.node.id, to: nodes[target]) {
+                        counts[kind, default: 0] += count
+                    }
+                }
+            }
+        }
+        return counts
+    }
+
+    private func deliver(
+        _ frames: [UInt8], from sender: NodeID, to test: TestNode
+    ) -> [PeerMessageKind: Int] {
+        var counts: [PeerMessageKind: Int] = [:]
+        frames.withUnsafeBytes { bytes in
+            var rest = bytes
+            while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
+                if let kind = PeerMessageKind(rawValue: header.kind) {
+                    counts[kind, default: 0] += 1
+                }
+                test.node.handle(.frame(header, body: body, from: sender), at: test.now)
+                rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+            }
+        }
+        return counts
+    }
+
+    /// Sends commands as one pipeline and returns the replies and the frame count per kind.
+    func call(_ commands: [[String]]) -> (reply: String, frames: [PeerMessageKind: Int]) {
+        var reply = client.send(commands.flatMap { TestRedisClient.command($0) })
+        var frames: [PeerMessageKind: Int] = [:]
+        // Completing one command may unblock others, so run several rounds.
+        for _ in 0..<4 {
+            frames.merge(exchange(), uniquingKeysWith: +)
+            reply += client.proceed()
+        }
+        return (reply, frames)
+    }
+
+    func advance(_ time: Duration) { for test in nodes { test.advance(time) } }
+
+    /// Returns the value of `key` in the local store of the node at `index`.
+    func value(of key: String, at index: Int) -> String? {
+        let key = Key(key)
+        return key.bytes.withUnsafeBytes { bytes in
+            let hash = nodes[index].node.store.hash(of: bytes, partition: Partition(of: key))
+            return nodes[index].node.store.find(bytes, hash)?.record.value
+        }.map { String(decoding: $0, as: UTF8.self) }
+    }
+}

@@ -1,0 +1,220 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineStorage
+
+@Suite("Persisted records survive a restart (D2)")
+struct PersistenceTests {
+    /// A segment log that stores its files in memory.
+    private final class InMemorySegmentLog: SegmentLog, @unchecked Sendable {
+        var files: [UInt64: [UInt8]] = [:]
+        var isFull = false
+
+        func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
+            guard !isFull else { return false }
+            files[serial] = []
+            return true
+        }
+
+        func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool { files[serial] != nil }
+
+        var isOutOfSpace: Bool { false }
+
+        func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
+            files[serial]?.replaceSubrange(offset..<offset + bytes.count, with: bytes)
+            return files[serial] != nil
+        }
+
+        func write(_ store: inout RecordStore) {
+            store.drainUnpersisted { serial, offset, bytes in
+                #expect(files[serial]?.count == offset)
+                files[serial]? += bytes
+            }
+        }
+
+        func segments() -> [PersistedSegment] {
+            files.filter { !$0.value.isEmpty }.sorted { $0.key < $1.key }.map { serial, bytes in
+                let segment = MemorySegment(bytes: bytes.count + 5000)!
+                segment.buffer.copyBytes(from: bytes)
+                return PersistedSegment(serial: serial, segment: segment)
+            }
+        }
+    }
+
+    private static func store(_ log: InMemorySegmentLog) -> RecordStore {
+        var store = RecordStore(
+            configuration: StoreConfiguration(
+                segmentSize: 8192, firstSegmentSize: 4096, seed: 5, pageLines: 2))
+        store.persist(with: log)
+        return store
+    }
+
+    private static func put(
+        _ number: Int, _ clock: Int, _ value: String?, in store: inout RecordStore
+    ) -> MergeOutcome {
+        let key = Key(Array("key \(number)".utf8))
+        let version = Version(clock: HybridClock(rawValue: UInt64(clock)), origin: 2)
+        let partition = Partition(of: key)
+        return key.bytes.withUnsafeBytes { bytes in
+            Array((value ?? "").utf8).withUnsafeBytes { value in
+                store.merge(
+                    key: bytes, hash: store.hash(of: bytes, partition: partition),
+                    version: version, kind: value.isEmpty ? .tombstone : .value, value: value)
+            }
+        }
+    }
+
+    /// Returns all records of `store` by key.
+    private static func contents(_ store: borrowing RecordStore) -> [Key: Record] {
+        var found: [Key: Record] = [:]
+        _ = store.scan { record in
+            found[record.record.key] = record.record
+            return true
+        }
+        return found
+    }
+
+    private static func adopt(
+        _ log: InMemorySegmentLog, dead: [UInt64: DeadRecordBitmap] = [:],
+        into store: inout RecordStore
+    ) -> [SegmentRestoreResult] {
+        log.segments().map {
+            store.adopt($0, dead: dead[$0.serial] ?? DeadRecordBitmap())
+        }
+    }
+
+    /// Writes, overwrites and deletes until several segments have been allocated and freed.
+    private static func fill(_ store: inout RecordStore, _ log: InMemorySegmentLog) {
+        var generator = SeededGenerator(seed: 11)
+        for clock in 1...3_000 {
+            let number = Int.random(in: 0..<200, using: &generator)
+            let isDelete = clock.isMultiple(of: 7)
+            _ = put(number, clock, isDelete ? nil : "value \(clock)", in: &store)
+            if clock.isMultiple(of: 50) { log.write(&store) }
+        }
+        log.write(&store)
+    }
+
+    @Test("a restored store has the newest record of each key and the same counts and digests")
+    func survives() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        Self.fill(&store, log)
+        let contents = Self.contents(store)
+        let hasFreed = store.hasFreed
+        #expect(contents.count > 150 && hasFreed)
+        var next = Self.store(InMemorySegmentLog())
+        let outcomes = Self.adopt(log, into: &next)
+        #expect(outcomes.allSatisfy { $0.corrupt.isEmpty && $0.tornBytes == 0 })
+        #expect(Self.contents(next) == contents)
+        for partition in Partition.all {
+            #expect(next.digest(of: partition) == store.digest(of: partition))
+        }
+        let (keys, tombstones) = (next.liveKeys, next.statistics.tombstones)
+        #expect(keys == store.liveKeys && tombstones == store.statistics.tombstones)
+        // The restored store continues to work normally.
+        Self.fill(&next, InMemorySegmentLog())
+        #expect(Self.contents(next) == contents)
+    }
+
+    @Test("a purged key does not reappear from a value in an older segment")
+    func purged() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        Self.fill(&store, log)
+        let before = Self.contents(store)
+        for partition in Partition.all {
+            _ = store.purge(partition, behind: HybridClock(rawValue: 1 << 40))
+        }
+        log.write(&store)
+        // Persist the dead-record bitmaps first, then delete the files of freed segments.
+        let dead = store.deadRecords
+        for serial in store.takeFreed() { log.files[serial] = nil }
+        var next = Self.store(InMemorySegmentLog())
+        _ = Self.adopt(log, dead: dead, into: &next)
+        #expect(Self.contents(next) == before.filter { $0.value.kind == .value })
+        var withoutCheckpoint = Self.store(InMemorySegmentLog())
+        _ = Self.adopt(log, into: &withoutCheckpoint)
+        let count = Self.contents(withoutCheckpoint).count
+        #expect(
+            count > Self.contents(next).count,
+            "without the checkpoint some purged keys would reappear")
+    }
+
+    @Test("corruption is reported and loses only the affected record")
+    func corruption() {
+        var generator = SeededGenerator(seed: 3)
+        for _ in 0..<50 {
+            let log = InMemorySegmentLog()
+            var store = Self.store(log)
+            for number in 0..<40 { _ = Self.put(number, number + 1, "value", in: &store) }
+            log.write(&store)
+            let serial = log.files.keys.max {
+                log.files[$0]!.count < log.files[$1]!.count
+            }!
+            let offset = Int.random(in: log.files[serial]!.indices, using: &generator)
+            log.files[serial]![offset] ^= 1 << UInt8.random(in: 0..<8, using: &generator)
+            // Restore once without and once with write access to the files.
+            for nextLog in [InMemorySegmentLog(), log] {
+                var next = Self.store(nextLog)
+                let outcomes = Self.adopt(log, into: &next)
+                let lost = 40 - Self.contents(next).count
+                #expect(lost == 1)
+                let found = outcomes.reduce(0) {
+                    $0 + $1.corrupt.count + ($1.tornBytes > 0 ? 1 : 0)
+                }
+                #expect(found == 1)
+                var seen = 0
+                for segment in next.snapshot() {
+                    segment.forEachRecord { _ in
+                        seen += 1
+                        return true
+                    }
+                }
+                #expect(seen == 39)
+            }
+            // Corruption that was patched is not reported again.
+            var later = Self.store(log)
+            let outcomes = Self.adopt(log, into: &later)
+            #expect(outcomes.allSatisfy { $0.corrupt.isEmpty })
+        }
+    }
+
+    @Test("a torn tail is truncated")
+    func torn() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        for number in 0..<10 { _ = Self.put(number, number + 1, "value", in: &store) }
+        log.write(&store)
+        let intact = log.files[1]!
+        for count in stride(from: intact.count, to: 0, by: -5) {
+            log.files[1] = Array(intact.prefix(count))
+            var next = Self.store(InMemorySegmentLog())
+            let outcomes = Self.adopt(log, into: &next)
+            let contents = Self.contents(next)
+            #expect(contents.count == outcomes[0].records)
+            #expect(contents.count >= count / (intact.count / 10 + 8) - 1)
+            #expect(outcomes[0].corrupt.isEmpty)
+        }
+    }
+
+    @Test("writes are rejected while the disk is full, and stored records are unaffected")
+    func full() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        var number = 0
+        log.isFull = true
+        #expect(Self.put(0, 1, "value", in: &store) == .overloaded)
+        log.isFull = false
+        while number < 30 {
+            #expect(Self.put(number, 1, "value", in: &store) == .accepted)
+            number += 1
+        }
+        log.isFull = true
+        while Self.put(number, 1, "value", in: &store) == .accepted { number += 1 }
+        let count = Self.contents(store).count
+        #expect(count == number)
+        log.isFull = false
+        #expect(Self.put(number, 1, "value", in: &store) == .accepted)
+    }
+}
