@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Reads of chunked collections. A read of the key returns only the collection's root, which the
-/// client cannot parse; a node turns it into pages of elements (decision 0057).
+/// client cannot parse; a node turns it into pages of elements (design decision 0057).
 extension Client {
     private static let maxAttempts = 5
 

@@ -59,10 +59,10 @@ public struct GrepvineClientConfiguration: Sendable {
     /// MiB, fits a 16 MiB value and its key.
     public var maxFrame = 17 << 20
     /// How long a fan-out waits for an owner's reply. Only tests may raise it, because nodes rely
-    /// on this bound (decision 0010).
+    /// on this bound (design decision 0010).
     package var ownerTimeout = Duration.milliseconds(250)
-    /// Whether a slow read is also sent to one more owner (R3). Tests that count requests disable
-    /// it.
+    /// Whether a slow read is also sent to one more owner (rule R3). Tests that count requests
+    /// disable it.
     package var hedgesReads = true
 
     /// Creates the encoder for `GrepvineClient.set(_:json:)`, once per call. Replace it to change

@@ -27,7 +27,7 @@ package enum Event {
     case resolved(Address, [Address])
     /// The result of `Effect.diagnoseSeeds`.
     case seedsDiagnosed([SeedDiagnosis])
-    /// Reports whether the runtime can accept and serve connections (S4).
+    /// Reports whether the runtime can accept and serve connections (rule S4).
     case dataPlane(isHealthy: Bool)
     /// The node is shutting down and should announce it, so that peers do not treat it as a crash.
     case leaving

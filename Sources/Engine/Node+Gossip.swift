@@ -31,7 +31,7 @@ extension Node {
         if changed { membersChanged() }
     }
 
-    /// Handles a member's latest broadcast of one kind (S5). Unknown kinds are ignored.
+    /// Handles a member's latest broadcast of one kind (rule S5). Unknown kinds are ignored.
     private mutating func onBroadcast(_ broadcast: GossipBroadcast) {
         guard broadcast.kind == .topology,
             let announcement = TopologyAnnouncement(broadcast.payload)

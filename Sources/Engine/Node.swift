@@ -25,7 +25,7 @@ package struct Node: ~Copyable {
     var reads: ReadPath
     /// Serves Swift clients that contact the owners of a key directly.
     let directClientHandler = DirectClientHandler()
-    /// Runs atomic commands, scripts and transactions with Paxos (C1–C5).
+    /// Runs atomic commands, scripts and transactions with Paxos (rules C1–C5).
     var atomicCommands = AtomicCommands()
     /// Coordinates FLUSHALL.
     var flushes = FlushCoordinator()
@@ -33,25 +33,25 @@ package struct Node: ~Copyable {
     package var pubSub = PubSub()
     /// Coordinates DBSIZE and SCAN.
     package var keyspaceQueries = KeyspaceQueries()
-    /// Coordinates greps for clients and searches this node's data (G1–G4).
+    /// Coordinates greps for clients and searches this node's data (rules G1–G4).
     package var greps = GrepCoordinator()
     /// Builds the trigram indexes for grep.
     var indexer = SegmentIndexer()
-    /// Stores and replays writes that other owners missed (H1, H2).
+    /// Stores and replays writes that other owners missed (rules H1, H2).
     var handoff = HintedHandoff()
-    /// Compares partitions with their other owners and exchanges the differences (A1–A3).
+    /// Compares partitions with their other owners and exchanges the differences (rules A1–A3).
     var antiEntropy: AntiEntropy
-    /// Copies partitions from their other owners after this node has lost data (R5).
+    /// Copies partitions from their other owners after this node has lost data (rule R5).
     var recovery: ReplicaRecovery
-    /// Advances the purge horizon and purges tombstones that all owners hold (T1–T5).
+    /// Advances the purge horizon and purges tombstones that all owners hold (rules T1–T5).
     var tombstoneGC: TombstoneGC
-    /// Compares the wall clocks of the members (decision 0031).
+    /// Compares the wall clocks of the members (design decision 0031).
     var clockSync = ClockSync()
-    /// Keeps the gossip encryption keys in sync across the cluster (S6).
+    /// Keeps the gossip encryption keys in sync across the cluster (rule S6).
     var keyring = KeyringSync()
-    /// Forms or joins a cluster and adopts new topologies (P5).
+    /// Forms or joins a cluster and adopts new topologies (rule P5).
     var formation: ClusterFormation
-    /// Applies encryption and replay checks to incoming gossip (S6).
+    /// Applies encryption and replay checks to incoming gossip (rule S6).
     package internal(set) var gossipFilter: GossipFilter
     /// Tracks whether the memory limit is causing writes to be rejected.
     var memoryMonitor = MemoryMonitor()

@@ -41,7 +41,7 @@ struct DocumentScanner {
         maxLines = task.query.output == .lineCounts ? task.query.limitPerDocument ?? .max : 1
     }
 
-    /// Returns false once the search has scanned its maximum number of bytes (G3).
+    /// Returns false once the search has scanned its maximum number of bytes (rule G3).
     mutating func hasBudgetLeft() -> Bool {
         if work.scannedBytes >= maxBytes { isBudgetExhausted = true }
         return !isBudgetExhausted

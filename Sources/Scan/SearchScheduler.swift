@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineSearch
 
-/// Schedules a node's searches round-robin and lets identical searches share one scan (G3).
+/// Schedules a node's searches round-robin and lets identical searches share one scan (rule G3).
 ///
 /// Identical searches share a scan until it produces its first hits, which go to all of them. Each
 /// search then continues at its own rate with a copy of the scan's state, so a slow reader delays

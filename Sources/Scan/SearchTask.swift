@@ -16,7 +16,7 @@ package struct SearchTask: Sendable {
     package let snapshot: [SegmentSnapshot]
     /// The time after which the search is abandoned.
     package let timeout: Duration
-    /// The maximum number of bytes to scan (G3), or nil for no limit.
+    /// The maximum number of bytes to scan (rule G3), or nil for no limit.
     package var maxBytes: Int?
 
     package init(

@@ -3,7 +3,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
 
-/// One execution of a Lua script (decision 0034). The script's commands read and change a
+/// One execution of a Lua script (design decision 0034). The script's commands read and change a
 /// `TransactionContext`, not the store, so the script can be rerun.
 final class LuaScriptRun {
     /// Limits a script to a few tenths of a second, because it blocks the node's thread.

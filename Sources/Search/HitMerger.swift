@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// Merges the key-ordered hits of several owners into one key-ordered stream (G1).
+/// Merges the key-ordered hits of several owners into one key-ordered stream (rule G1).
 ///
 /// A hit is emitted only when no source can still deliver an earlier one. The caller requests more
 /// only from `drainedSources`, so at most one batch per source is buffered.

@@ -1,19 +1,19 @@
 package import GrepvineDistCore
 
-/// The result of `RecordStore.merge`, through which every write enters the store (W1).
+/// The result of `RecordStore.merge`, through which every write enters the store (rule W1).
 package enum MergeOutcome: Hashable, Sendable {
     /// The record was stored.
     case accepted
-    /// The same version is already stored. Equivalent to `accepted`.
+    /// This version is already stored. Equivalent to `accepted`.
     case identical
-    /// The same version is already stored with a different value, so a writer has reused a version
-    /// (V2).
+    /// This version is already stored with a different value, so a writer has reused a version
+    /// (rule V2).
     case conflictingValue
     /// The record was not stored, because the stored version is higher than the record's or the
     /// expected one.
     case superseded(Version)
     /// The record was rejected, because versions of the key up to this timestamp may have been
-    /// evicted and must not return (E1).
+    /// evicted and must not return (rule E1).
     case evicted(HybridClock)
     /// The store is out of memory or disk space; nothing was written.
     case overloaded

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension RecordStore {
     /// Stores a record if its version is higher than the stored one (last writer wins). Every write
-    /// enters the store through a merge (W1).
+    /// enters the store through a merge (rule W1).
     ///
     /// If `expected` is given, the stored version must also not be higher than it. An absent key is
     /// lower than every version. The bytes may come from a record that `find` returned, unless the

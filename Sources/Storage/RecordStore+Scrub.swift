@@ -13,7 +13,7 @@ package struct ScrubOutcome: Hashable, Sendable {
 
 extension RecordStore {
     /// Verifies the checksums of a partition's records, recomputes its digest and counters, and
-    /// corrects any mismatch (A3). The scrub runs to completion with no writes in between.
+    /// corrects any mismatch (rule A3). The scrub runs to completion with no writes in between.
     package mutating func scrub(_ partition: Partition) -> ScrubOutcome {
         var outcome = ScrubOutcome()
         dropCorrupt(in: partition, &outcome)

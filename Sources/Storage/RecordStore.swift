@@ -57,8 +57,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
-    /// Like `find`, but also sets the record's accessed bit, which delays its eviction (E1). This
-    /// costs one store to an already cached line, and only if the bit was clear.
+    /// Like `find`, but also sets the record's accessed bit, which delays its eviction (rule E1).
+    /// This costs one store to an already cached line, and only if the bit was clear.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         if configuration.evictsOrSpills, slot.pointee & KeyIndex.accessedBit == 0 {

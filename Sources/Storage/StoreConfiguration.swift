@@ -10,7 +10,7 @@ package struct StoreConfiguration: Sendable {
     /// merges return `overloaded`. A quarter is reserved as headroom for dead bytes and compaction.
     package var memoryLimit: Int?
     /// Whether values that have not been read recently are evicted near the memory limit, so that
-    /// merges keep succeeding (E1).
+    /// merges keep succeeding (rule E1).
     package var evicts: Bool
     /// Whether values that have not been read recently are spilled to disk: they leave memory but
     /// remain readable from the log.

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 
 /// The versions that this store recently held and has since replaced or removed. When a write is
 /// retried, a replica can report that it once stored that version, so the coordinator does not
-/// rewrite a value that clients may already have read and overwritten (W2).
+/// rewrite a value that clients may already have read and overwritten (rule W2).
 ///
 /// The history is a fixed-size, direct-mapped table. Each entry also keeps the highest timestamp
 /// displaced from it; for versions up to that timestamp the result is unknown.

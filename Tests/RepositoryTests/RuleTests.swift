@@ -62,11 +62,11 @@ struct RuleTests {
         #expect(unknown == [])
     }
 
-    /// Returns the rule numbers cited in parentheses in a comment or test title: `(W2)`, `(R1,
-    /// R2)`.
+    /// Returns the rule numbers cited in parentheses in a comment or test title, such as
+    /// `(rule W2)` or `(R1, R2)`.
     private static func names(in line: Substring) -> [String] {
         guard line.contains("//") || line.contains("\""), line.contains("(") else { return [] }
-        return line.matches(of: /\(([A-Z]\d(?:, [A-Z]\d)*)\)/).flatMap { match in
+        return line.matches(of: /\((?:rules? )?([A-Z]\d(?:, [A-Z]\d)*)\)/).flatMap { match in
             match.1.split(separator: ", ").map(String.init)
         }
     }

@@ -61,7 +61,7 @@ final class Dispatcher: @unchecked Sendable {
     /// The earliest time at which a newer epoch may trigger another refresh.
     var refreshNotBefore = Instant.start
     /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
-    /// reused (V2).
+    /// reused (rule V2).
     @safe @exclusivity(unchecked) var clock = VersionClock(origin: .random(in: .min ... .max))
     /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
     /// time.
@@ -70,7 +70,7 @@ final class Dispatcher: @unchecked Sendable {
     var clientTimestampsResumeAt = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
     @safe @exclusivity(unchecked) var ownerGroups = OwnerGroupCache()
-    /// The earliest time at which a read may need hedging (R3).
+    /// The earliest time at which a read may need hedging (rule R3).
     @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
     @safe @exclusivity(unchecked) var hedgeBudget = HedgeBudget()

@@ -52,7 +52,7 @@ final class NodeLink {
     var firstUnsentFanOutID: UInt64 = 0
     /// True if a fan-out request to the node timed out and the node has sent nothing since.
     @safe @exclusivity(unchecked) var isUnresponsive = false
-    /// The estimated tail latency of fan-out reads, which determines the hedge delay (R3).
+    /// The estimated tail latency of fan-out reads, which determines the hedge delay (rule R3).
     @safe @exclusivity(unchecked) var tailLatency = TailLatencyEstimator()
     /// The request IDs of greps whose caller is gone. Each stream is cancelled when its next batch
     /// arrives.

@@ -118,7 +118,7 @@ extension Dispatcher {
     }
 
     /// Handles a sent call whose connection was lost. The call is retried only if it is a read or
-    /// none of its bytes were transmitted (W4).
+    /// none of its bytes were transmitted (rule W4).
     func handleDisconnect(
         _ call: PendingCall, start: UInt64, on link: NodeLink, _ connection: Connection,
         _ cause: Failure

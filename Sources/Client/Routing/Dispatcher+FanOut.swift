@@ -2,11 +2,11 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// Client-coordinated reads and writes (fan-outs). Contacting the owners directly takes one round
-/// trip instead of two through a coordinator (decision 0008). Anything but the common case falls
-/// back to a coordinating owner, which provides the same guarantees.
+/// trip instead of two through a coordinator (design decision 0008). Anything but the common case
+/// falls back to a coordinating owner, which provides the same guarantees.
 extension Dispatcher {
     /// How long nodes assign the timestamps of this client's writes after either side has rejected
-    /// the other's timestamp for clock skew (V3).
+    /// the other's timestamp for clock skew (rule V3).
     private static let clientTimestampPause = Duration.seconds(1)
 
     /// Starts a fan-out for the call if possible, and returns whether it did. Each call is tried
@@ -76,7 +76,7 @@ extension Dispatcher {
     {
         let links = group.preferred.links
         if links.allSatisfy({ canAccept(size, $0) && !$0.isUnresponsive }) {
-            // The preferred owner needs to see the reads if it evicts or spills values (E1).
+            // The preferred owner needs to see the reads if it evicts or spills values (rule E1).
             let canRotate = level != .one && links.allSatisfy { $0.keepsAllInMemory }
             return canRotate ? group.order(for: fanOuts.nextID) : group.preferred
         }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Hedged reads: a read that exceeds the owners' tail latency is sent to one more owner (R3).
+/// Hedged reads: a read that exceeds the owners' tail latency is sent to one more owner (rule R3).
 extension Dispatcher {
     func scheduleHedge(of fanOut: FanOutRequest) {
         fanOut.startedAt = now

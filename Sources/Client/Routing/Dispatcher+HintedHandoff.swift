@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// Hinted handoff for client-coordinated writes. If a write reached its consistency level but not
-/// every owner, the client asks an owner that has it to store hints for the others (H1).
+/// every owner, the client asks an owner that has it to store hints for the others (rule H1).
 extension Dispatcher {
     /// Waits for the owners that have not acknowledged the write, unless all of them are already
     /// known to be unresponsive.

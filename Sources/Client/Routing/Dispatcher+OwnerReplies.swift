@@ -80,7 +80,7 @@ extension Dispatcher {
         }
         observe(reply.version.clock.rawValue)
         // A recovering owner may return a value whose tombstone was purged, and the other owners'
-        // batched replies would not reveal that (T4).
+        // batched replies would not reveal that (rule T4).
         if reply.isRecovering, reply.isStoredRecord, fanOut.read?.level == .one {
             return fallBack(fanOut)
         }
@@ -92,11 +92,12 @@ extension Dispatcher {
 
     /// Returns whether a reply may count towards the quorum; otherwise reroutes the call to a
     /// coordinating owner. A reply is discarded if it is too late, or if the owner has a newer
-    /// topology, in which the quorum must be formed (P4).
+    /// topology, in which the quorum must be formed (rule P4).
     private func acceptReply(_ fanOut: FanOutRequest, _ epoch: UInt64, from link: NodeLink) -> Bool
     {
         // A reply is this late only if the process was paused. Earlier acknowledgements may have
-        // been lost since, and nodes assume that no operation stays open this long (decision 0010).
+        // been lost since, and nodes assume that no operation stays open this long (design decision
+        // 0010).
         guard
             now <= fanOut.ownerDeadline || now <= fanOut.ownerDeadline + configuration.ownerTimeout
         else {

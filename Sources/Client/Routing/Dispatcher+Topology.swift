@@ -39,7 +39,7 @@ extension Dispatcher {
     }
 
     /// Starts a refresh, preferably from `address`, if `epoch` is newer than the client's topology
-    /// (P4).
+    /// (rule P4).
     func refreshIfStale(epoch: UInt64, at address: Address?) {
         guard shouldRefresh(epoch: epoch) else { return }
         startRefresh(first: address)

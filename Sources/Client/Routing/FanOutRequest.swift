@@ -22,7 +22,7 @@ final class FanOutRequest {
     @safe @exclusivity(unchecked) private var valueMask: UInt64 = 0
     /// The start time of a read, used for latency samples; nil after a hedge or an owner timeout.
     @safe @exclusivity(unchecked) var startedAt: Instant?
-    /// The time at which a read is hedged to one more owner (R3).
+    /// The time at which a read is hedged to one more owner (rule R3).
     @safe @exclusivity(unchecked) var hedgeAt = Instant.distantFuture
     /// The time after which owners that have not replied are considered unresponsive.
     @safe @exclusivity(unchecked) var ownerDeadline: Instant

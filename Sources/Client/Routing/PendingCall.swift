@@ -35,7 +35,7 @@ final class PendingCall: @unchecked Sendable {
     }
 
     /// The request to send. A write is pinned to the version of an attempt that may have been
-    /// applied (W4), and unpinned if that attempt turns out to have had no effect.
+    /// applied (rule W4), and unpinned if that attempt turns out to have had no effect.
     private(set) var request: Request
     /// True if the client, rather than the application, pinned the write to an earlier attempt.
     private var isAutomaticRetry = false

@@ -1,9 +1,9 @@
 package import GrepvineDistCore
 
-/// A list that is too large for one record (decision 0048). The root record holds the elements at
-/// both ends, in the usual text format. The elements in between are stored in *chunks* of the same
-/// format, each under its own key that is written only once. A push or pop therefore writes a few
-/// kilobytes, even on a very long list.
+/// A list that is too large for one record (design decision 0048). The root record holds the
+/// elements at both ends, in the usual text format. The elements in between are stored in *chunks*
+/// of the same format, each under its own key that is written only once. A push or pop therefore
+/// writes a few kilobytes, even on a very long list.
 ///
 /// The root record begins with a line of four numbers: the size of the chunk index, the size of the
 /// head, and the element count and size of all chunks. One line per chunk follows, with its name,

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// Commands on chunked lists (decision 0048). Queue commands need only the ends of the list and
-/// occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and sorted
-/// sets.
+/// Commands on chunked lists (design decision 0048). Queue commands need only the ends of the list
+/// and occasionally the adjacent chunk. `ChunkedTableCommands.swift` handles hashes, sets and
+/// sorted sets.
 extension AtomicCommand {
     /// The names of the list commands plus DUMP, which also reads the elements.
     private static let listCommandNames = Set(listCommands.map(\.name) + ["dump"])

@@ -57,7 +57,7 @@ struct StreamID: Hashable, Comparable, Sendable {
 /// `@deleted` the highest ID deleted by XDEL, and `@group` a consumer group.
 ///
 /// The root record of a large stream holds only the newest entries; older ones are in chunks
-/// (decision 0050). Such a record starts with a line with the number of chunks and
+/// (design decision 0050). Such a record starts with a line with the number of chunks and
 /// `trimmedInFirstChunk`, then one line per chunk. These lines begin with a tab.
 ///
 /// Entries are decoded on demand, so appending to a large stream does not parse the existing ones.

@@ -1,5 +1,5 @@
 /// Schedules the anti-entropy comparisons between two replicas: soon after a difference, and with
-/// exponential backoff up to ten minutes while they agree (A1).
+/// exponential backoff up to ten minutes while they agree (rule A1).
 package struct AntiEntropySchedule: Hashable, Sendable {
     /// Bounds of the interval between two comparisons.
     private let minInterval: Duration

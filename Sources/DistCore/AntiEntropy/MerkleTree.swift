@@ -1,5 +1,5 @@
 /// A Merkle tree over the digests of the partitions that two replicas share, used for anti-entropy
-/// (A1). It has a root, 32 branches and one leaf per partition.
+/// (rule A1). It has a root, 32 branches and one leaf per partition.
 ///
 /// Each comparison uses a new salt, so 8-byte hashes suffice: a difference hidden by a collision is
 /// found by the next comparison.

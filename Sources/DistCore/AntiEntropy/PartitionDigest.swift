@@ -1,4 +1,5 @@
-/// A 24-byte incremental hash of a partition's contents, which every write updates in O(1) (A1).
+/// A 24-byte incremental hash of a partition's contents, which every write updates in O(1)
+/// (rule A1).
 ///
 /// The digest is a sum of record fingerprints, so it does not depend on the order of writes, and
 /// removing a record is a subtraction. Different contents collide with probability 2⁻¹²⁸.

@@ -1,5 +1,5 @@
 /// How a replica sends its entries during set reconciliation: as a growing sequence of coded
-/// symbols, or as a full list if that is smaller (A2).
+/// symbols, or as a full list if that is smaller (rule A2).
 package enum ReconciliationPlan: Hashable, Sendable {
     case list
     /// Send coded symbols until this many have been sent in total.

@@ -1,6 +1,6 @@
 /// The complete write set of a transaction, stored under its own key before any of the
-/// transaction's keys is written (decision 0037). Storing it is the commit point: any node that
-/// finds the record applies its writes.
+/// transaction's keys is written (design decision 0037). Storing it is the commit point: any node
+/// that finds the record applies its writes.
 package struct CommitRecord: Hashable, Sendable {
     /// Identifies one attempt of a transaction, and determines the key of its commit record.
     package struct ID: Hashable, Sendable {

@@ -1,11 +1,12 @@
-/// Paxos acceptor state of one replica: the ballot that it promised for each key in phase 1 (C2).
-/// The replica rejects writes with a version below the ballot until the proposer has written (phase
-/// 2) or a higher ballot takes over, so the value that the proposer read stays current.
+/// Paxos acceptor state of one replica: the ballot that it promised for each key in phase 1
+/// (rule C2). The replica rejects writes with a version below the ballot until the proposer has
+/// written (phase 2) or a higher ballot takes over, so the value that the proposer read stays
+/// current.
 ///
 /// A promise never expires while its proposer may still write. If the proposer appears to have
 /// failed (see `overdue`), an owner rewrites the key with its current value, which ends the promise
 /// like any other write. A promise held by a multi-key transaction is an intent: the transaction
-/// may have committed, so its commit record is consulted first (decision 0037).
+/// may have committed, so its commit record is consulted first (design decision 0037).
 package struct PaxosPromises: Sendable {
     /// The promise on one key.
     private struct Promise {

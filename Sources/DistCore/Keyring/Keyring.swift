@@ -1,5 +1,5 @@
-/// The cluster's gossip encryption keys, one of which is the primary (S6). The keyring holds only
-/// key IDs, so it cannot leak key material.
+/// The cluster's gossip encryption keys, one of which is the primary (rule S6). The keyring holds
+/// only key IDs, so it cannot leak key material.
 ///
 /// The cluster has a single keyring, which is replaced atomically. The higher version always wins,
 /// so a node that was down can catch up from any peer.

@@ -31,7 +31,7 @@ extension Record {
         UInt64(bitPattern: max(1, expiry.milliseconds))
     }
 
-    /// Replaces the version of an encoded record in place, for a retried write (W2). A non-nil
+    /// Replaces the version of an encoded record in place, for a retried write (rule W2). A non-nil
     /// `expiry` replaces the expiry time, which the record must already have.
     package static func setVersion(
         _ record: inout [UInt8], _ version: Version, expiry: WallTime? = nil

@@ -1,4 +1,5 @@
-/// A cluster member as recorded in the topology. Liveness is tracked separately, by gossip (P2).
+/// A cluster member as recorded in the topology. Liveness is tracked separately, by gossip
+/// (rule P2).
 package struct Member: Hashable, Sendable {
     /// The member's stage in joining or leaving the cluster.
     package enum State: UInt8, Sendable {

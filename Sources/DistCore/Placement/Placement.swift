@@ -1,5 +1,5 @@
 /// Replica placement: computes the owner table as a pure function of the previous table and the
-/// members (P1). A partition's replicas go to distinct nodes and, as far as possible, distinct
+/// members (rule P1). A partition's replicas go to distinct nodes and, as far as possible, distinct
 /// hosts and zones. Replicas and preferred owners are balanced by weight, with as little data
 /// movement as that allows.
 enum Placement {

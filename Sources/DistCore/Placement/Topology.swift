@@ -2,7 +2,7 @@
 /// produces a new topology with a higher epoch.
 package struct Topology: Hashable, Sendable {
     package let cluster: String
-    /// Assigned once, when the cluster forms. Clusters with different IDs never merge (P5).
+    /// Assigned once, when the cluster forms. Clusters with different IDs never merge (rule P5).
     package let clusterID: NodeID
     package let epoch: UInt64
     /// The configured replication factor. A cluster with fewer members has fewer owners per
@@ -15,7 +15,7 @@ package struct Topology: Hashable, Sendable {
     package let ownerTable: [UInt16]
     package let ownersPerPartition: Int
     /// A hash of the entire topology. Gossip carries it with the epoch, so that nodes can detect a
-    /// mismatch (P3).
+    /// mismatch (rule P3).
     package let digest: UInt64
 
     /// Returns nil if the fields are inconsistent, so a decoder can pass in unvalidated input.
@@ -41,7 +41,8 @@ package struct Topology: Hashable, Sendable {
             members: members, ownerTable: ownerTable)
     }
 
-    /// Creates the first topology of a cluster (P5). Requires at least one member and distinct IDs.
+    /// Creates the first topology of a cluster (rule P5). Requires at least one member and distinct
+    /// IDs.
     package static func initial(
         cluster: String, clusterID: NodeID, members: [Member], replicas: Int
     ) -> Topology {
@@ -50,7 +51,7 @@ package struct Topology: Hashable, Sendable {
     }
 
     /// Returns the topology of the next epoch with these members, moving as few replicas as balance
-    /// allows (P1).
+    /// allows (rule P1).
     package func changing(members: [Member]) -> Topology {
         Self.planned(
             from: self, cluster: cluster, clusterID: clusterID, members: members, replicas: replicas

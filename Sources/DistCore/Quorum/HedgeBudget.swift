@@ -1,5 +1,5 @@
 /// Streaming estimate of one peer's 95th-percentile reply latency, used as the delay before a
-/// hedged request (R3). It tracks roughly the last hundred replies without storing them.
+/// hedged request (rule R3). It tracks roughly the last hundred replies without storing them.
 ///
 /// A slower reply raises the estimate by 21 % and any other reply lowers it by 1 %, so it converges
 /// where one reply in twenty is slower.
@@ -29,7 +29,7 @@ package struct TailLatencyEstimator: Hashable, Sendable {
 }
 
 /// Token bucket that limits hedged requests to 5 % of reads or grep sub-searches, so that hedging
-/// cannot itself overload the replicas (R3, G2).
+/// cannot itself overload the replicas (rules R3, G2).
 package struct HedgeBudget: Hashable, Sendable {
     private static let readsPerHedge = 20
     /// Maximum number of hedges in a burst.

@@ -1,5 +1,5 @@
 /// Describes why a read or write did not reach its consistency level, and whether it may have been
-/// applied (W4, W5).
+/// applied (rules W4, W5).
 package struct QuorumFailure: Hashable, Sendable {
     package var code: Failure.Code
     package var level: Consistency
@@ -15,7 +15,7 @@ package struct QuorumFailure: Hashable, Sendable {
     /// The version of a write that may have been applied. A retry with this version is idempotent.
     package var version: Version?
     /// The highest topology epoch with which a replica rejected the request. Fetch that topology
-    /// before retrying (P4).
+    /// before retrying (rule P4).
     package var epoch: UInt64?
     /// The replicas in `missing` that were reachable but out of memory or disk space.
     package var outOfMemory: [NodeID]
@@ -38,7 +38,7 @@ package struct QuorumFailure: Hashable, Sendable {
     }
 
     /// Returns a failure if too few replicas are live for `level`, otherwise nil. The coordinator
-    /// then fails the request without sending anything (W5).
+    /// then fails the request without sending anything (rule W5).
     package static func ifUnavailable(
         owners: [NodeID], level: Consistency, isLive: (NodeID) -> Bool
     ) -> QuorumFailure? {

@@ -1,11 +1,11 @@
 extension ReadCoordinator {
     /// Whether the read used level ONE, so that a replica that was not queried may hold a newer
-    /// version (R4).
+    /// version (rule R4).
     package var mayBeStale: Bool { level == .one && owners.count > 1 }
 
     /// Asynchronous read repair for a finished read: the newest complete reply and the replicas
-    /// known to hold an older version (R2). The caller sends it after replying to the client. Late
-    /// replies can add replicas.
+    /// known to hold an older version (rule R2). The caller sends it after replying to the client.
+    /// Late replies can add replicas.
     package var backgroundRepairs: (reply: ReplicaReadReply, owners: [NodeID])? {
         guard phase == .finished, let best = newestComplete, best.isStoredRecord,
             best.version.clock > stablePoint
@@ -25,7 +25,7 @@ extension ReadCoordinator {
     var needed: Int { level.required(of: owners.count) }
 
     /// Number of replies that count towards the level: one per replica, excluding recovering
-    /// replicas (R5).
+    /// replicas (rule R5).
     private var validReplies: Int { replicas.count { $0.countsTowardsQuorum } }
 
     mutating func nextStep() -> Step {
@@ -59,8 +59,8 @@ extension ReadCoordinator {
     }
 
     /// The highest stable point reported by an in-sync replica that lacks the key. Versions at or
-    /// below it were deleted and their tombstones purged (T4), although a replica that has just
-    /// lost its data may still report one.
+    /// below it were deleted and their tombstones purged (rule T4), although a replica that has
+    /// just lost its data may still report one.
     private var stablePoint: HybridClock {
         var stablePoint = HybridClock(rawValue: 0)
         for view in replicas where view.countsTowardsQuorum {

@@ -1,7 +1,7 @@
 /// State machine for one Dynamo-style quorum read (compare `riak_kv_get_core`). It requests the
-/// value from one replica and only versions from the others (R1), and fetches the newest value if
-/// they differ. At QUORUM and ALL it completes read repair before replying (R2), so reads are
-/// monotonic.
+/// value from one replica and only versions from the others (rule R1), and fetches the newest value
+/// if they differ. At QUORUM and ALL it completes read repair before replying (rule R2), so reads
+/// are monotonic.
 package struct ReadCoordinator: Sendable {
     /// A read request to send to one replica.
     package struct ReplicaRequest: Hashable, Sendable {
@@ -57,9 +57,9 @@ package struct ReadCoordinator: Sendable {
     /// The key's preference list: its owners, most preferred first.
     package let owners: [NodeID]
     package let level: Consistency
-    /// The minimum acceptable version, which the client has already read or written (R4).
+    /// The minimum acceptable version, which the client has already read or written (rule R4).
     package let atLeast: Version
-    /// The highest topology epoch in a `notOwner` rejection (P4).
+    /// The highest topology epoch in a `notOwner` rejection (rule P4).
     package private(set) var highestEpoch: UInt64?
     /// The newest reply that carries its record or needs none.
     var newestComplete: ReplicaReadReply?
@@ -136,7 +136,7 @@ package struct ReadCoordinator: Sendable {
 
     /// Handles the result of a read repair. Only replicas that held the version count towards the
     /// level. A replica with a newer version may have had it first, in which case the read must not
-    /// return the older one (W2) and resumes collecting replies.
+    /// return the older one (rule W2) and resumes collecting replies.
     package mutating func repairCompleted(
         _ version: Version, on owner: NodeID, _ result: RepairResult
     ) -> Step {
@@ -159,8 +159,8 @@ package struct ReadCoordinator: Sendable {
     /// Whether the read is still collecting replies and has a replica left to query.
     package var canHedge: Bool { phase == .collecting && replicas.contains { !$0.wasQueried } }
 
-    /// Returns a hedged request to the next replica when a reply is late (R3); nil if all replicas
-    /// were queried.
+    /// Returns a hedged request to the next replica when a reply is late (rule R3); nil if all
+    /// replicas were queried.
     package mutating func hedge() -> ReplicaRequest? {
         guard phase == .collecting, let index = replicas.firstIndex(where: { !$0.wasQueried })
         else { return nil }

@@ -10,7 +10,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
         case expired = 2
         case tombstone = 3
         /// Values up to this version may have been evicted. This state wins over versions that are
-        /// not newer, since they may be stale, but it deletes nothing on other replicas (E1).
+        /// not newer, since they may be stale, but it deletes nothing on other replicas (rule E1).
         case evicted = 4
     }
 
@@ -20,10 +20,10 @@ package struct ReplicaReadReply: Hashable, Sendable {
     /// The full record, if it was requested and exists.
     package var record: Record?
     /// The replica restarted without some writes that it had acknowledged and is not in sync yet
-    /// (R5).
+    /// (rule R5).
     package var isRecovering: Bool
     /// For an absent key, the partition's stable point. All owners agreed on the data up to this
-    /// timestamp, so any version at or below it was deleted and its tombstone purged (T4).
+    /// timestamp, so any version at or below it was deleted and its tombstone purged (rule T4).
     package private(set) var stablePoint = HybridClock(rawValue: 0)
 
     package init(

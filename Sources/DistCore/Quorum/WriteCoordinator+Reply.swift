@@ -2,27 +2,27 @@ extension WriteCoordinator {
     /// A replica's reply to the write, or the reason that there is no reply.
     package enum Reply: Hashable, Sendable {
         /// The replica holds the version, or held it until a newer one arrived. This is an
-        /// acknowledgement (W1).
+        /// acknowledgement (rule W1).
         case accepted
-        /// The replica stored the version but is recovering (R5), so it may have lost a higher
+        /// The replica stored the version but is recovering (rule R5), so it may have lost a higher
         /// acknowledged version. This counts at level ONE only: a quorum orders writes and needs
-        /// in-sync replicas (W2).
+        /// in-sync replicas (rule W2).
         case acceptedWhileRecovering
         /// The replica holds a higher version and never held this one.
         case superseded(Version)
         /// The replica holds a higher version and no longer knows whether it held this one earlier.
         case supersededMayHaveHeld(Version)
-        /// The version is at or below the replica's purge horizon (T2). `wasNeverHeld` is true if
-        /// the replica certainly never held it.
+        /// The version is at or below the replica's purge horizon (rule T2). `wasNeverHeld` is true
+        /// if the replica certainly never held it.
         case belowHorizon(HybridClock, wasNeverHeld: Bool)
         case notOwner(epoch: UInt64)
         case overloaded
-        /// The replica has promised the key to a higher Paxos ballot (C2). Retry soon: the replica
-        /// can give a conclusive reply once that atomic command has finished.
+        /// The replica has promised the key to a higher Paxos ballot (rule C2). Retry soon: the
+        /// replica can give a conclusive reply once that atomic command has finished.
         case promised
         /// The replica rejected the write and stored nothing. The code `conflict` means that an
         /// atomic command that produced the record is being retried, and that the replica never
-        /// held the version (C6).
+        /// held the version (rule C6).
         case refused(Failure.Code)
         /// The request definitely did not reach the replica.
         case unreachable

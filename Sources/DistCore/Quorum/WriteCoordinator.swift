@@ -2,8 +2,9 @@
 /// next step after each reply. It keeps recording replies after it has finished, because late
 /// replies determine which replicas need a retransmission or a hint.
 ///
-/// A write is applied at most once (decision 0030). It is retried under a new version only when so
-/// many replicas have definitely rejected the first version that no read can have returned it.
+/// A write is applied at most once (design decision 0030). It is retried under a new version only
+/// when so many replicas have definitely rejected the first version that no read can have returned
+/// it.
 package struct WriteCoordinator: Sendable {
     /// The action that the caller must take next.
     package enum Step: Hashable, Sendable {
@@ -11,7 +12,7 @@ package struct WriteCoordinator: Sendable {
         /// Apply the deferred write to the local replica and report its reply.
         case storeLocally
         /// Assign a version above this one, call `startAttempt`, and send the write to every owner
-        /// again (W2).
+        /// again (rule W2).
         case retry(above: Version)
         case finish(Outcome)
     }
@@ -46,7 +47,7 @@ package struct WriteCoordinator: Sendable {
     package private(set) var version: Version
     package private(set) var versionSource: VersionSource
     package private(set) var attempts = 1
-    /// The highest topology epoch in a `notOwner` rejection (P4).
+    /// The highest topology epoch in a `notOwner` rejection (rule P4).
     package private(set) var highestEpoch: UInt64?
     /// Each owner's reply to the current attempt; nil while it is outstanding.
     private var replies: [Reply?]
@@ -55,7 +56,7 @@ package struct WriteCoordinator: Sendable {
     /// written last, so that a write that all peers reject leaves no trace, and no read finds a
     /// version that is later replaced by a retry.
     private var deferredLocalIndex: Int?
-    /// Whether any replica may hold the version of this or an earlier attempt (W4).
+    /// Whether any replica may hold the version of this or an earlier attempt (rule W4).
     private var mayHaveBeenApplied = false
     /// Whether this attempt was sent to a replica more than once, so that a rejection may not be
     /// final.

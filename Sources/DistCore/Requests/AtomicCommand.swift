@@ -1,6 +1,6 @@
 /// An atomic read-modify-write command on one key: a pure function from the current value to a new
 /// value and a reply. The owners agree on each command by Paxos, so no write can intervene between
-/// its read and its write (C1).
+/// its read and its write (rule C1).
 ///
 /// It is represented as a Redis command without its key: `INCRBY hits 5` is `incrby 5` on `hits`.
 package struct AtomicCommand: Hashable, Sendable {

@@ -1,4 +1,4 @@
-/// The position at which a paginated grep resumes: the last result of the previous page (G1).
+/// The position at which a paginated grep resumes: the last result of the previous page (rule G1).
 package struct GrepPosition: Hashable, Sendable {
     package var key: Key
     /// The number of the last matching line returned from this document; 0 if the document has no

@@ -22,7 +22,7 @@ package struct RepairReport: Hashable, Sendable {
     package var dirty = 0
     /// Number of partitions that differed at their last comparison.
     package var differing = 0
-    /// Number of partitions that are still recovering after a restart with data loss (R5).
+    /// Number of partitions that are still recovering after a restart with data loss (rule R5).
     package var recovering = 0
     /// The longest time since any of the partitions was last found identical on all reachable
     /// owners, in whole milliseconds; nil if some partition never was.
@@ -30,7 +30,7 @@ package struct RepairReport: Hashable, Sendable {
     /// The longest time since any of the partitions was last known to be fully replicated to all
     /// its owners, in whole milliseconds; nil if some partition never was.
     package var maxTimeSinceReplicated: Duration?
-    /// Number of writes stored for hinted handoff (H1).
+    /// Number of writes stored for hinted handoff (rule H1).
     package var hints = 0
     package var running = 0
     package var rounds: UInt64 = 0

@@ -1,16 +1,16 @@
 /// A client request, which any node can serve. A nil consistency level selects the node's default.
 package enum Request: Hashable, Sendable {
-    /// Reads a key. With `atLeast`, the read never returns an older version than that (R4).
+    /// Reads a key. With `atLeast`, the read never returns an older version than that (rule R4).
     case get(Key, Consistency?, atLeast: Version? = nil)
     /// Writes a key. `retrying` repeats an attempt with an unknown outcome under its original
-    /// version (W4). A retry succeeds only while no newer version is stored, and cannot use the
-    /// expiration `.keep`.
+    /// version (rule W4). A retry succeeds only while no newer version is stored, and cannot use
+    /// the expiration `.keep`.
     case set(
         Key, value: [UInt8], ContentType, Expiration, Consistency?, retrying: Version? = nil)
     case delete(Key, Consistency?, retrying: Version? = nil)
     /// Changes a key's expiry time without changing its value.
     case expire(Key, Expiration, Consistency?)
-    /// Runs an atomic read-modify-write command on one key (C1).
+    /// Runs an atomic read-modify-write command on one key (rule C1).
     case atomic(Key, AtomicCommand)
     /// Deletes every key in the cluster.
     case flush

@@ -37,7 +37,7 @@ public struct GrepvineVersion: Hashable, Sendable {
 
     /// Whether the record was derived from the previous one, by an atomic command or an expiry
     /// change. A write that such a version supersedes cannot be ordered before it, because the
-    /// command did not read that write (C2).
+    /// command did not read that write (rule C2).
     package var isReadModifyWrite: Bool { origin & 1 == 1 }
 }
 

@@ -1,13 +1,13 @@
 /// A node's hybrid logical clock. Each version that it generates is at least the wall-clock time
-/// and above every timestamp that it has generated or observed (V1).
+/// and above every timestamp that it has generated or observed (rule V1).
 package struct VersionClock: Sendable {
     package private(set) var origin: UInt64
     private var last = HybridClock(rawValue: 0)
-    /// Number of timestamps rejected for being too far in the future (V3).
+    /// Number of timestamps rejected for being too far in the future (rule V3).
     package private(set) var rejectedCount: UInt64 = 0
 
     /// How far a received timestamp may be ahead of both local time and the highest known timestamp
-    /// (V3).
+    /// (rule V3).
     package static let tolerance = Duration.milliseconds(500)
 
     /// - Parameter origin: the writer's ID. Its lowest bit is cleared, because that bit marks Paxos
@@ -18,7 +18,7 @@ package struct VersionClock: Sendable {
     package var latest: HybridClock { last }
 
     /// Uses a new origin for all later versions, after the running node was given a new boot epoch
-    /// (V2).
+    /// (rule V2).
     package mutating func update(origin: UInt64) { self.origin = origin & ~1 }
 
     /// Returns a version above all that this clock has generated or observed.
@@ -28,13 +28,13 @@ package struct VersionClock: Sendable {
     }
 
     /// Returns a new Paxos ballot, which is also the version that the atomic command will write
-    /// (C2).
+    /// (rule C2).
     package mutating func nextBallot(at wall: WallTime) -> Version {
         Version(clock: next(at: wall).clock, origin: origin | 1)
     }
 
-    /// Returns a version above `floor`, for retrying a superseded write (W2). Returns nil if
-    /// `floor` is too far in the future (V3).
+    /// Returns a version above `floor`, for retrying a superseded write (rule W2). Returns nil if
+    /// `floor` is too far in the future (rule V3).
     package mutating func next(above floor: Version, at wall: WallTime) -> Version? {
         observe(floor.clock, at: wall) ? next(at: wall) : nil
     }

@@ -4,7 +4,7 @@ import GrepvineTransport
 
 /// Merkle tree comparison of the partitions that two owners share: first the root, then the
 /// branches, then the leaves. Leaves that differ are compared again after a delay, so that writes
-/// in flight are not mistaken for differences (A1, A2).
+/// in flight are not mistaken for differences (rules A1, A2).
 extension AntiEntropy {
     /// Schedules an immediate comparison with a peer that has just connected, since either side may
     /// have changed while disconnected.

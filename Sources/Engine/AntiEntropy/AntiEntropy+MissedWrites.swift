@@ -36,7 +36,7 @@ struct BehindMessage: DecodedMessage, Equatable {
 }
 
 /// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair
-/// it, so it notifies the other owners (H1).
+/// it, so it notifies the other owners (rule H1).
 extension AntiEntropy {
     /// Sends the entries of `unreportedLag` to the other owners of each partition. Entries that
     /// could not be sent to any owner are kept for the next call.

@@ -3,7 +3,8 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Set reconciliation for partitions that differ. The peer sends coded symbols of a rateless
-/// sketch, or its full entry list, until the initiator knows which records each side lacks (A2).
+/// sketch, or its full entry list, until the initiator knows which records each side lacks
+/// (rule A2).
 extension AntiEntropy {
     /// Starts as many exchanges as the limits allow, serving peers round-robin.
     mutating func startExchanges(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {

@@ -3,7 +3,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Record transfer of an exchange. Each side pulls the records that it lacks, newest first. It
-/// requests a page only after merging the previous one, and within the bandwidth limit (A2).
+/// requests a page only after merging the previous one, and within the bandwidth limit (rule A2).
 extension AntiEntropy {
     mutating func fetch(
         _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: ExchangeID,

@@ -2,7 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Schedules the scrub of one partition at a time, spread evenly over the scrub period (a day by
-/// default). A scrub verifies checksums and recomputes the digest from the stored records (A3).
+/// default). A scrub verifies checksums and recomputes the digest from the stored records
+/// (rule A3).
 struct ScrubSchedule {
     private(set) var partition = Partition(number: 0)
     private(set) var due: Instant

@@ -1,18 +1,18 @@
 import GrepvineDistCore
 
 /// The anti-entropy state for one peer: the comparison schedule and the progress of the current
-/// round (A1, A2).
+/// round (rules A1, A2).
 struct AntiEntropyPeerState {
     /// The stages of a round: compare, recheck the partitions that differed, then reconcile.
     enum Stage: Equatable {
         case idle
         /// Waiting for the reply to the comparison request with this ID.
         case comparing(UInt64)
-        /// These partitions differed once, and will be compared again after writes in flight have
-        /// arrived.
+        /// The listed partitions differed once, and will be compared again after writes in flight
+        /// have arrived.
         case awaitingRecheck([Partition])
         case rechecking(UInt64, [Partition])
-        /// These partitions differed twice and are queued for an exchange.
+        /// The listed partitions differed twice and are queued for an exchange.
         case reconciling([Partition])
     }
 

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Carries salted Merkle tree hashes of the partitions that two owners share. The root is sent
 /// first, and leaves only for branches that differ, so replicas in sync exchange one small message
-/// each way (A1).
+/// each way (rule A1).
 struct MerkleCompareMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.merkleCompare
 

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Opens an anti-entropy exchange, or requests more coded symbols for it. The frame's request ID
-/// identifies the exchange (A2).
+/// identifies the exchange (rule A2).
 enum SketchMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.sketch
 

@@ -2,7 +2,8 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The chunk reads and writes of one Paxos round on a chunked collection (decisions 0048 and 0049).
+/// The chunk reads and writes of one Paxos round on a chunked collection (design decisions 0048 and
+/// 0049).
 struct RoundChunkState {
     /// The phase 1 result for the main record, saved while the round waits for chunks.
     var outcome: ReadCoordinator.Outcome?

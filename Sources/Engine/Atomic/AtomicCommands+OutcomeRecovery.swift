@@ -4,11 +4,11 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// State for determining the outcome of a forwarded command after its proposer has failed or paused
-/// (decision 0047).
+/// (design decision 0047).
 ///
 /// Each of the other replicas has either received the reply along with the record, or rejects the
 /// record from now on. Clients of other nodes therefore still get a reply when a proposer fails,
-/// and the command is applied once (C6).
+/// and the command is applied once (rule C6).
 struct OutcomeRecovery {
     /// The highest version that a replica has reported for the write that contains the command.
     var version: Version?

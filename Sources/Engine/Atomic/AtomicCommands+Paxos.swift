@@ -3,12 +3,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The Paxos proposer for atomic commands (decision 0033).
+/// The Paxos proposer for atomic commands (design decision 0033).
 ///
 /// In phase 1 (prepare), a majority of the key's replicas return their record and promise to accept
 /// no version below the ballot. In phase 2 (accept), the new record is sent to all replicas as an
 /// ordinary write whose version is the ballot. No other write can therefore come between a
-/// command's read and its write (C1, C2).
+/// command's read and its write (rules C1, C2).
 extension AtomicCommands {
     mutating func propose(
         _ queued: QueuedCommand, on key: Key, _ context: inout NodeContext,
@@ -271,7 +271,7 @@ extension AtomicCommands {
     /// Rejects all forwarded commands of the round, and retries the local ones after a backoff.
     ///
     /// Called when replicas reject the record because a forwarding node has revoked one of its
-    /// commands during outcome recovery (C6).
+    /// commands during outcome recovery (rule C6).
     private mutating func rejectForwardedCommands(
         _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -364,7 +364,7 @@ extension QueuedCommand {
 
 extension CommandQueue.Round {
     /// The encoded replies to the round's forwarded commands. They are sent with the record, and
-    /// replicas cache them for outcome recovery (C6).
+    /// replicas cache them for outcome recovery (rule C6).
     var forwardedReplies: [UInt8] {
         guard let ballot else { return [] }
         var writer = ByteWriter()

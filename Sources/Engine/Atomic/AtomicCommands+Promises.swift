@@ -2,7 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Release of Paxos promises that no write will fulfil (C2). A promise never expires by itself.
+/// Release of Paxos promises that no write will fulfil (rule C2). A promise never expires by
+/// itself.
 extension AtomicCommands {
     /// Releases a ballot's promise on all replicas, because the command will not write.
     mutating func releasePromise(

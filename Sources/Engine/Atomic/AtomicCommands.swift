@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
-/// The component that executes atomic commands and transactions with Paxos (decisions 0033 and
-/// 0037). It proposes the commands for keys whose first owner is this node, forwards the others,
-/// and resolves abandoned promises.
+/// The component that executes atomic commands and transactions with Paxos (design decisions 0033
+/// and 0037). It proposes the commands for keys whose first owner is this node, forwards the
+/// others, and resolves abandoned promises.
 struct AtomicCommands {
     var queues: [Key: CommandQueue] = [:]
     /// Keys whose queue may be able to start its next round.

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// Reassembly of chunked collections for clients (decision 0057).
+/// Reassembly of chunked collections for clients (design decision 0057).
 extension CollectionRead {
     /// Builds the reply from this node's local chunks, which are immutable and so need no quorum.
     /// Returns nil if a chunk is missing or the request has no root; the proposer then has to

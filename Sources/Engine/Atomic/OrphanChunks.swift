@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// State of the garbage collector for chunks that no collection references (decision 0048).
+/// State of the garbage collector for chunks that no collection references (design decision 0048).
 ///
 /// A chunk is orphaned when its collection is deleted or expires, or when the command that wrote it
 /// fails. Each replica scans its chunks continuously, and the partition's proposer deletes the

@@ -8,11 +8,12 @@ struct ForwardedCommandID: Hashable {
     let requestID: UInt64
 }
 
-/// A replica's short-lived cache of the replies to forwarded atomic commands (decision 0047).
+/// A replica's short-lived cache of the replies to forwarded atomic commands (design decision
+/// 0047).
 ///
 /// The proposer sends the replies along with the record that the commands produced. If the proposer
 /// fails, the forwarding node queries the other replicas to learn whether its command was applied
-/// and what it returned (C6).
+/// and what it returned (rule C6).
 ///
 /// The cache consists of two append-only byte logs; the older one is dropped when the newer one is
 /// full. The logs are indexed only when a query arrives.

@@ -10,7 +10,7 @@ package struct ClientReplies: ~Copyable {
     private var valueBytes = 0
 
     /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when
-    /// this exceeds a limit (W6).
+    /// this exceeds a limit (rule W6).
     func pendingBytes(hasEffects: Bool) -> Int { (hasEffects ? valueBytes : 0) + fastPath.bytes }
 
     mutating func add(_ response: Response, to id: RequestID, in effects: inout [Effect]) {

@@ -57,7 +57,7 @@ extension NodeContext {
     /// Starts a quorum read for an atomic command or transaction.
     ///
     /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
-    ///   (C2).
+    ///   (rule C2).
     mutating func read(
         _ key: Key, under ballot: Version?, for purpose: PendingRead.Purpose,
         atLeast: Version = .zero, until deadline: Instant

@@ -9,7 +9,7 @@ package struct NodeContext: ~Copyable {
     // Identity.
     package let configuration: NodeConfiguration
     let id: NodeID
-    /// Identifies this boot of the node; increases with every start (S1).
+    /// Identifies this boot of the node; increases with every start (rule S1).
     var bootEpoch: UInt64
 
     // Time.
@@ -103,7 +103,7 @@ package struct NodeContext: ~Copyable {
     }
 
     /// The origin (writer ID) in this node's versions: a hash of node ID and boot epoch, so it is
-    /// never reused after a restart (V2).
+    /// never reused after a restart (rule V2).
     static func origin(_ id: NodeID, _ bootEpoch: UInt64) -> UInt64 {
         FastHash.fold(
             FastHash.fold(id.high ^ 0x9e37_79b9_7f4a_7c15, id.low),

@@ -1,5 +1,5 @@
-// The batch messages of the fast path (decision 0040). Each item in a batch starts with its 8-byte
-// request ID.
+// The batch messages of the fast path (design decision 0040). Each item in a batch starts with its
+// 8-byte request ID.
 
 /// `writeBatch`: records for a replica to store, in their storage encoding.
 enum WriteBatchMessage: PeerMessage {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// State of a client's QUORUM write on the fast path (decision 0040).
+/// State of a client's QUORUM write on the fast path (design decision 0040).
 struct FastWrite {
     let request: RequestID
     let version: Version

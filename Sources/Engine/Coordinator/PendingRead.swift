@@ -35,7 +35,7 @@ struct PendingRead {
     let partition: Partition
     var coordinator: ReadCoordinator
     /// If set, the read is a Paxos prepare: replicas that reply promise to accept no lower version
-    /// (C2).
+    /// (rule C2).
     let ballot: Version?
     let purpose: Purpose
     let deadline: Instant
@@ -64,7 +64,7 @@ struct Mutation {
     var kind = RecordKind.value
     var expiry: WallTime?
     /// A relative expiry, which overrides `expiry`. It counts from the version's timestamp, so that
-    /// every retry under that version produces an identical record (V2).
+    /// every retry under that version produces an identical record (rule V2).
     var ttl: Duration?
     var contentType = ContentType.bytes
     var value: [UInt8] = []
@@ -80,7 +80,7 @@ struct Mutation {
         /// The version immediately above the given result of a quorum read, for rewriting the same
         /// value.
         case successorOf(Version)
-        /// The version of an earlier attempt that may have been applied (W4).
+        /// The version of an earlier attempt that may have been applied (rule W4).
         case reusing(Version)
     }
 }

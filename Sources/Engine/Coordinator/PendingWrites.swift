@@ -7,7 +7,7 @@ struct PendingWrite {
     enum Purpose {
         case client(RequestID, existed: Bool)
         /// A client's retry under the version of an earlier attempt that may have been applied
-        /// (W4).
+        /// (rule W4).
         case retry(RequestID, existed: Bool)
         case readRepair(ReadRepair)
         /// The accept phase of a Paxos round of atomic commands on the key.
@@ -38,14 +38,14 @@ struct PendingWrite {
     /// changes, whose timestamps are old.
     var hasFreshVersion = true
     /// The ballot of the command that issued the write. Promises made for this ballot do not block
-    /// the write (C2).
+    /// the write (rule C2).
     var ballot: Version?
     /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
     var isResendScheduled = false
     /// Whether a quorum read is in flight to determine the write's outcome.
     var isReadingOutcome = false
     /// The encoded replies to the forwarded commands that produced the record, for the replicas'
-    /// `ReplyCache` (C6).
+    /// `ReplyCache` (rule C6).
     var forwardedReplies: [UInt8] = []
 }
 
@@ -63,7 +63,8 @@ extension Dictionary {
     }
 }
 
-/// The general-path writes in flight, by attempt ID. Their number and total size are bounded (W6).
+/// The general-path writes in flight, by attempt ID. Their number and total size are bounded
+/// (rule W6).
 struct PendingWrites {
     private var table: [UInt64: PendingWrite] = [:]
     private(set) var bytes = 0

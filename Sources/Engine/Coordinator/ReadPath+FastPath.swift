@@ -2,9 +2,9 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The fast path for reads (decision 0040). One replica supplies the value, which is this node if
-/// it owns the key. As many others as the consistency level requires return only their version. On
-/// any disagreement, the read restarts on the general path.
+/// The fast path for reads (design decision 0040). One replica supplies the value, which is this
+/// node if it owns the key. As many others as the consistency level requires return only their
+/// version. On any disagreement, the read restarts on the general path.
 extension ReadPath {
     /// Starts a Redis GET on the fast path. Returns false, without side effects, if the read must
     /// take the general path.
@@ -102,7 +102,7 @@ extension ReadPath {
     /// Among equally fast replicas, an owner prefers its successor by node ID, regardless of the
     /// key. The reads of one event loop iteration then share a frame and complete in order, and the
     /// load stays even. With eviction enabled, the preferred owner is queried instead, because it
-    /// has to see which keys are read (E1).
+    /// has to see which keys are read (rule E1).
     private func nextOwner(
         for read: FastRead, _ context: borrowing NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
@@ -123,7 +123,7 @@ extension ReadPath {
         return best
     }
 
-    /// Sends a hedged request to one more replica, because the read is slower than usual (R3).
+    /// Sends a hedged request to one more replica, because the read is slower than usual (rule R3).
     mutating func hedge(_ index: Int, _ context: inout NodeContext) {
         let read = fastPath[index]
         guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Timers and budget for hedged reads, which query one more replica when a read is slow (R3).
+/// Timers and budget for hedged reads, which query one more replica when a read is slow (rule R3).
 struct ReadHedging {
     /// The hedge timers of general-path reads, by read ID.
     var timers: TimerWheel<UInt64>

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Identifies a read repair in flight: a record, identified by its version (V2), and the stale
+/// Identifies a read repair in flight: a record, identified by its version (rule V2), and the stale
 /// replica that it is sent to.
 struct ReadRepair: Hashable {
     let version: Version
@@ -10,7 +10,7 @@ struct ReadRepair: Hashable {
     var ballot: Version?
 }
 
-/// Read repair: sends the newest record to the replicas that a read found to be stale (R2).
+/// Read repair: sends the newest record to the replicas that a read found to be stale (rule R2).
 /// Concurrent reads that find the same stale replica share one write.
 extension ReadPath {
     /// Repairs stale members of the read quorum. The read's reply waits for these writes.

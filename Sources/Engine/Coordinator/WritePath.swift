@@ -6,7 +6,7 @@ import GrepvineTransport
 /// the consistency level is met.
 struct WritePath: ~Copyable {
     /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
-    /// long as all replicas are reachable and accept it (decision 0040).
+    /// long as all replicas are reachable and accept it (design decision 0040).
     var fastPath: InFlightQueue<FastWrite>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = FrameBatch()
@@ -69,7 +69,7 @@ struct WritePath: ~Copyable {
         case .reusing(let version): return (version, .existing)
         case .above(let seen):
             // The new version stays below `seen` if that came from a clock too far ahead to follow
-            // (V3).
+            // (rule V3).
             let version = context.clock.next(at: context.now.wall)
             return (version, version > seen ? .aboveQuorum : .localClock)
         // Replicas reject versions as old as a record that they have evicted, so take a new version
@@ -83,7 +83,7 @@ struct WritePath: ~Copyable {
     }
 
     /// Converts a TTL to an expiry time. The TTL counts from the version's timestamp, so that a
-    /// retry under the same version writes an identical record (V2). It counts from now if the
+    /// retry under the same version writes an identical record (rule V2). It counts from now if the
     /// timestamp does not reflect the current time: a rewritten record keeps its old timestamp, and
     /// another node's clock may be ahead.
     private func expiry(
@@ -254,8 +254,8 @@ struct WritePath: ~Copyable {
     }
 
     /// Retries a write with a version above `blockingVersion`, when no read can have returned its
-    /// first version (W2). The retry gets a new attempt ID, so late replies to the first attempt
-    /// are ignored.
+    /// first version (rule W2). The retry gets a new attempt ID, so late replies to the first
+    /// attempt are ignored.
     private mutating func retryWithNewVersion(
         _ id: UInt64, above blockingVersion: Version, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -278,7 +278,7 @@ struct WritePath: ~Copyable {
             next = context.clock.next(above: blockingVersion, at: context.now.wall)
         }
         guard let next else {
-            // The blocking version is further ahead than this node's clock may advance (V3).
+            // The blocking version is further ahead than this node's clock may advance (rule V3).
             let step = write.coordinator.fail()
             if case .finish(let outcome) = step { finish(write, with: outcome, &context) }
             return
@@ -335,8 +335,8 @@ struct WritePath: ~Copyable {
     }
 
     /// Stops tracking a write, and hands it to hinted handoff for the replicas that still lack it
-    /// (H1). If no replica is known to hold the write, a hint would apply a write that was reported
-    /// as failed, so the partition is marked for anti-entropy instead.
+    /// (rule H1). If no replica is known to hold the write, a hint would apply a write that was
+    /// reported as failed, so the partition is marked for anti-entropy instead.
     private mutating func retire(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

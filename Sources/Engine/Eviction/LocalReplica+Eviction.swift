@@ -3,8 +3,8 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Replication of evictions. The first reachable owner of a partition decides what to evict and
-/// notifies the others (E1). Following a notice is always safe, because a replica remembers the
-/// versions that it has evicted.
+/// notifies the others (rule E1). Following a notice is always safe, because a replica remembers
+/// the versions that it has evicted.
 extension LocalReplica {
 
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Tracks whether the memory limit is causing writes to be rejected, and reports it to operators in
-/// the log and the node's health (E1).
+/// the log and the node's health (rule E1).
 struct MemoryMonitor {
     /// The store's count of records rejected for lack of memory, as of the last check.
     private var lastRejectionCount: UInt64 = 0

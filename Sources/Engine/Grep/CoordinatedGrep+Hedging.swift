@@ -3,7 +3,7 @@ import GrepvineScan
 import GrepvineSearch
 
 /// Hedged searches. When a replica is slow, other replicas search the same partitions; the side
-/// that produces a result first continues and the other is cancelled (G2).
+/// that produces a result first continues and the other is cancelled (rule G2).
 ///
 /// The slow search is unfinished and has no hits buffered in the merger, so the merger emits no
 /// hits from the hedged searches until one side has won.

@@ -3,11 +3,12 @@ import GrepvineScan
 import GrepvineSearch
 
 /// The coordinator's state for one cluster-wide grep: the assignment of partitions to replicas, the
-/// merge of their hits and the client's progress (G1–G3).
+/// merge of their hits and the client's progress (rules G1–G3).
 struct CoordinatedGrep {
     /// The part of a grep that is assigned to one replica.
     struct ReplicaSearch {
-        /// The replica; `.none` while the search is deferred because all owners are stale (G4).
+        /// The replica; `.none` while the search is deferred because all owners are stale
+        /// (rule G4).
         let owner: NodeID
         /// Owners that were already tried for these partitions.
         var attempts = SearchAttempts()

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineScan
 
 /// Assignment of partitions to replicas. Each partition is searched exactly once on a live, in-sync
-/// owner, and moves to another owner if that one fails (G2).
+/// owner, and moves to another owner if that one fails (rule G2).
 extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
@@ -135,7 +135,7 @@ extension GrepCoordinator {
     }
 
     /// Handles a failed search by resuming it on other owners after the last key that it delivered
-    /// (G2).
+    /// (rule G2).
     mutating func fail(
         search: UInt64, because reason: GrepSummary.IncompleteReason = .unreachable,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica

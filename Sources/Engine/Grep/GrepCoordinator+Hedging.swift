@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// Hedging, so that a grep does not wait for a slow replica when another has the same data (G2).
+/// Hedging, so that a grep does not wait for a slow replica when another has the same data
+/// (rule G2).
 extension GrepCoordinator {
     /// Starts hedged searches on other replicas for each slow search, within the hedging budget.
     mutating func hedge(

@@ -63,7 +63,7 @@ extension GrepCoordinator {
             let found = seen.key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
             guard found.version < seen.version else { continue }
             // A version at or below the stable purge horizon that has no record was deleted and its
-            // tombstone purged (T4).
+            // tombstone purged (rule T4).
             let isPurged = seen.version.clock <= replica.horizons[partition].stable
             if !found.isStoredRecord, isPurged { continue }
             skipped.stale.insert(partition)

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Waiting for replicas that have missed writes or lack a version that the client has already seen
-/// (G4).
+/// (rule G4).
 extension GrepCoordinator {
     /// Schedules a retry for partitions whose live owners are all stale, since the missing writes
     /// are usually in flight. Meanwhile a placeholder search holds back the merge, because these

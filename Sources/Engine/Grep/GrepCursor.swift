@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Opaque pagination token for a grep (G1). It is authenticated with a key derived from the cluster
-/// ID, so any node can resume from it, and a modified or foreign cursor is rejected.
+/// Opaque pagination token for a grep (rule G1). It is authenticated with a key derived from the
+/// cluster ID, so any node can resume from it, and a modified or foreign cursor is rejected.
 package struct GrepCursor: Equatable {
     var position: GrepPosition
     /// The first page's age filter as an absolute time. A relative age such as "one hour" would

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// State for hedging grep searches: the recently slow owners and the budget for duplicate searches
-/// (G2).
+/// (rule G2).
 struct GrepHedging {
     /// Limits the rate of hedged searches; each search that is opened adds credit.
     var budget = HedgeBudget()

@@ -4,8 +4,8 @@ import GrepvineDistCore
 struct SearchAttempts {
     /// Owners that failed, or turned out not to own the partitions.
     var failed: [NodeID] = []
-    /// Owners that lack a version that the query requires (G4), or may have missed writes. They may
-    /// be retried.
+    /// Owners that lack a version that the query requires (rule G4), or may have missed writes.
+    /// They may be retried.
     var stale: [NodeID] = []
     /// When all remaining owners were first found to be stale.
     var staleSince: Instant?

@@ -4,8 +4,8 @@ import GrepvineDistCore
 struct SkippedPartitions: Equatable {
     /// Partitions that the node does not own in its topology, or is still recovering.
     var unavailable = PartitionSet()
-    /// Partitions in which the replica lacks a version that the query requires (G4), or may have
-    /// missed writes.
+    /// Partitions in which the replica lacks a version that the query requires (rule G4), or may
+    /// have missed writes.
     var stale = PartitionSet()
     /// Keys with a required version for which the replica has no record at all. If no owner has a
     /// record, the key counts as deleted.

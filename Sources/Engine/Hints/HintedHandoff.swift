@@ -3,8 +3,8 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Hinted handoff: the coordinator of a write stores it for owners that missed it, and replays it
-/// when they return (H1). If hints exceed their memory or age limit, the partition is marked for
-/// anti-entropy instead, so no missed write is silently dropped.
+/// when they return (rule H1). If hints exceed their memory or age limit, the partition is marked
+/// for anti-entropy instead, so no missed write is silently dropped.
 struct HintedHandoff {
     private(set) var targets: [NodeID: PeerHints] = [:]
 
@@ -59,7 +59,7 @@ struct HintedHandoff {
     }
 }
 
-/// Storing hints, and replaying them at the pace of the owner's acks (H1, H2).
+/// Storing hints, and replaying them at the pace of the owner's acks (rules H1, H2).
 extension HintedHandoff {
     /// Stores a hint for each owner that may still lack a write whose client has received its
     /// reply.
@@ -122,7 +122,7 @@ extension HintedHandoff {
     }
 
     /// Notifies the owner of the partitions in which it missed writes, so that it does not serve
-    /// incomplete results to single-replica queries such as grep (G2).
+    /// incomplete results to single-replica queries such as grep (rule G2).
     private mutating func notifyBehind(_ owner: NodeID, _ context: inout NodeContext) {
         guard let target = targets[owner], !target.isNotified, context.isReachable(owner) else {
             return
@@ -157,7 +157,7 @@ extension HintedHandoff {
     ) {
         guard let hint = targets[owner]?.inFlight[requestID]?.hint else { return }
         // The hint is below the purge horizon, so the owners must reconcile the write among
-        // themselves (T3).
+        // themselves (rule T3).
         if case .belowHorizon = reply { context.markDirty(hint.partition, at: owner) }
         update(owner) { target in
             switch reply {

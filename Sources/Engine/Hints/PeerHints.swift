@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The hints stored for one owner, and the progress of their replay (H1, H2).
+/// The hints stored for one owner, and the progress of their replay (rules H1, H2).
 struct PeerHints {
     /// A replayed hint that is waiting for the owner's reply.
     struct InFlightHint {

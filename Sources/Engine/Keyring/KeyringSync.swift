@@ -24,7 +24,7 @@ struct KeyringSync {
         var waiting: [NodeID]
     }
 
-    /// Maximum number of concurrent operator requests; further ones are rejected (W6).
+    /// Maximum number of concurrent operator requests; further ones are rejected (rule W6).
     static let maxPendingRequests = 16
 
     var ring: Keyring?
@@ -34,9 +34,9 @@ struct KeyringSync {
     var queries: [UInt64: PendingRequest] = [:]
 }
 
-/// Key rotation (S6). One node applies a change and offers the new keyring to all others. A node
-/// that was down reports its keyring when it reconnects and is offered the newer one. Keyrings are
-/// encrypted with a key that both nodes hold.
+/// Key rotation (rule S6). One node applies a change and offers the new keyring to all others. A
+/// node that was down reports its keyring when it reconnects and is offered the newer one. Keyrings
+/// are encrypted with a key that both nodes hold.
 extension KeyringSync {
     private static var timeout: Duration { .milliseconds(1500) }
 

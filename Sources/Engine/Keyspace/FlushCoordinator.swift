@@ -15,9 +15,9 @@ struct PendingFlush {
     var deadline: Instant
 }
 
-/// Coordinates FLUSHALL without writing tombstones (decision 0035). A flush sets a stable purge
-/// horizon below which all owners agree that no records exist (T4). An owner that misses the flush
-/// learns the horizon from its peers later and then drops its records (T5).
+/// Coordinates FLUSHALL without writing tombstones (design decision 0035). A flush sets a stable
+/// purge horizon below which all owners agree that no records exist (rule T4). An owner that misses
+/// the flush learns the horizon from its peers later and then drops its records (rule T5).
 struct FlushCoordinator {
     private var pending: [UInt64: PendingFlush] = [:]
 
@@ -110,7 +110,7 @@ struct FlushCoordinator {
         _ message: FlushMessage, _ flushID: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        // Ignore a flush from a member whose clock is too far ahead (V3).
+        // Ignore a flush from a member whose clock is too far ahead (rule V3).
         guard context.clock.observe(message.limit, at: context.now.wall) else { return }
         if message.limit.rawValue > 0 {
             flushLocally(upTo: message.limit, flushID, for: peer, &context, &replica)

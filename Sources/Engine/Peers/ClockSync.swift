@@ -12,7 +12,8 @@ struct ClockSync {
     var pending: [NodeID: [(number: UInt64, at: Instant)]] = [:]
 }
 
-/// Members follow the time of the majority, so the cluster tolerates a wrong clock (decision 0031).
+/// Members follow the time of the majority, so the cluster tolerates a wrong clock (design decision
+/// 0031).
 extension ClockSync {
     /// Interval between time requests to each peer.
     private static let pollInterval = Duration.seconds(1)
@@ -121,7 +122,7 @@ extension ClockSync {
 
 extension Duration {
     /// Whether this clock offset, ahead or behind, exceeds the tolerance beyond which future
-    /// timestamps are rejected (V3).
+    /// timestamps are rejected (rule V3).
     var exceedsClockTolerance: Bool {
         self > VersionClock.tolerance || self < .zero - VersionClock.tolerance
     }

@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
 /// A node's estimate of the cluster's time: its own wall clock while a majority of members agree
-/// with it, and otherwise the majority's time. A single wrong clock therefore does no harm
-/// (decision 0031).
+/// with it, and otherwise the majority's time. A single wrong clock therefore does no harm (design
+/// decision 0031).
 ///
 /// Between readings of peer clocks, time advances with the monotonic clock, which neither an
 /// operator nor NTP can step. A step of the local wall clock is followed only after a majority has
@@ -30,7 +30,7 @@ package struct ClusterTime: Sendable {
     }
 
     /// Clocks that differ by at most this much agree. It is less than half of how far a version's
-    /// timestamp may be ahead (V3).
+    /// timestamp may be ahead (rule V3).
     package static let tolerance = Duration.milliseconds(200)
     /// How long a majority must show a different time before the node adopts it. A single node
     /// waits longer, because no peer can confirm the change.
@@ -88,7 +88,7 @@ package struct ClusterTime: Sendable {
     }
 
     /// Whether the node may assign versions to writes: cluster time is known and the local wall
-    /// clock is close enough to it (V3).
+    /// clock is close enough to it (rule V3).
     package var canAssignVersions: Bool {
         guard isKnown else { return false }
         return localOffset == offset || max(skew, .zero - skew) <= VersionClock.tolerance

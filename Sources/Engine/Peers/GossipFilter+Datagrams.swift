@@ -79,7 +79,7 @@ extension GossipFilter {
 
     /// Counts a rejected datagram and, subject to a rate limit, logs it. If `reply` is given, the
     /// sender is also notified, unless the notice would be larger than the datagram; this prevents
-    /// UDP amplification (S6).
+    /// UDP amplification (rule S6).
     private mutating func reject(
         _ rejection: DatagramRejection, _ detail: String, reply: RejectionNotice.Reason? = nil,
         to size: Int = 0,

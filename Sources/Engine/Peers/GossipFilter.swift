@@ -34,7 +34,7 @@ package struct DecryptionFailure: Hashable, Sendable {
     }
 }
 
-/// The reason why a datagram failed the encryption and replay checks (S6).
+/// The reason why a datagram failed the encryption and replay checks (rule S6).
 package enum DatagramRejection: String, CaseIterable, Sendable {
     case unencrypted = "unencrypted"
     case noKeys = "no-keys"
@@ -81,8 +81,8 @@ package struct GossipFilter: Sendable {
     /// to accept it.
     ///
     /// From a previous boot of the sender, only a request for the member list is accepted. A node
-    /// whose clock was set back learns from the reply that it must raise its boot epoch (S1), and
-    /// an attacker who replays the request only gets an encrypted reply.
+    /// whose clock was set back learns from the reply that it must raise its boot epoch (rule S1),
+    /// and an attacker who replays the request only gets an encrypted reply.
     ///
     /// A boot epoch above `maxBootEpoch` comes from a sender whose clock is days ahead, and is not
     /// recorded. The sender will switch to a lower epoch, which must not be mistaken for a previous

@@ -3,7 +3,7 @@ import GrepvineGossip
 import GrepvineStorage
 package import GrepvineTransport
 
-/// The connection handshake, which admits only peers and clients of this node's cluster (P5).
+/// The connection handshake, which admits only peers and clients of this node's cluster (rule P5).
 extension NodeContext {
     /// The first message that this node sends on a connection to a peer.
     package func hello() -> HandshakeHello {

@@ -3,7 +3,7 @@ import GrepvineGossip
 
 /// Applies membership changes to the context.
 extension NodeContext {
-    /// Stops this node because an older process already uses its node ID (S1).
+    /// Stops this node because an older process already uses its node ID (rule S1).
     mutating func haltAsDuplicate(of address: Address) {
         let reason =
             "the name \(configuration.name) is taken: the member at \(address) has the"
@@ -14,7 +14,7 @@ extension NodeContext {
     }
 
     /// Raises the boot epoch above the one that peers remember from a previous boot of this node
-    /// (S1).
+    /// (rule S1).
     mutating func raiseBootEpoch(above known: UInt64) {
         bootEpoch = known + 1
         clock.update(origin: NodeContext.origin(id, bootEpoch))

@@ -1,6 +1,6 @@
 package import GrepvineTransport
 
-/// Bounded send buffer of encoded frames for one peer (W6).
+/// Bounded send buffer of encoded frames for one peer (rule W6).
 package final class Outbox {
     private let limit: Int
     // An outbox is used by one thread, so these properties skip Swift's run-time exclusivity

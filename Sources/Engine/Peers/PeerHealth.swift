@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineGossip
 
 /// Latency estimate and circuit breaker for requests to one peer. It is local and never gossiped,
-/// so a slow peer is deprioritised immediately, even while gossip considers it alive (S4).
+/// so a slow peer is deprioritised immediately, even while gossip considers it alive (rule S4).
 ///
 /// The breaker opens after several consecutive timeouts and allows a trial request after a backoff,
 /// which doubles with each failed trial.
@@ -14,7 +14,7 @@ package struct PeerHealth: Hashable, Sendable {
 
     /// Moving average of the reply latency; nil before the first reply.
     package private(set) var latency: Duration?
-    /// Estimate of the tail latency, which determines when a read is hedged (R3).
+    /// Estimate of the tail latency, which determines when a read is hedged (rule R3).
     package var tail = TailLatencyEstimator()
     /// Base-2 logarithm of the latency in microseconds. All latencies up to about a millisecond
     /// share the lowest bucket.

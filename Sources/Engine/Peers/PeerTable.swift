@@ -16,7 +16,7 @@ package struct PeerTable {
     }
 
     /// Whether the peer is connected and not dead or departed. Requests to other peers fail
-    /// immediately (W5).
+    /// immediately (rule W5).
     func isReachable(_ id: NodeID) -> Bool {
         position(of: id).map { all[$0].isReachable } ?? false
     }
@@ -85,6 +85,6 @@ package struct PeerState {
     package internal(set) var health = PeerHealth()
 
     /// Whether the peer is connected and not dead or departed. Requests to other peers fail
-    /// immediately (W5).
+    /// immediately (rule W5).
     var isReachable: Bool { isConnected && liveness != .dead && liveness != .left }
 }

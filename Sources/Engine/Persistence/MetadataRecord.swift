@@ -4,15 +4,15 @@ import GrepvineDistCore
 /// appended to the write-ahead log when it takes effect, and every checkpoint contains the ones
 /// still in effect.
 enum MetadataRecord: Hashable {
-    /// The purge horizon of a partition (T2–T4).
+    /// The purge horizon of a partition (rules T2–T4).
     case horizon(HorizonTable.Entry)
     /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
-    /// command or transaction ends (C2).
+    /// command or transaction ends (rule C2).
     case promise(Version, Key, transaction: CommitRecord.ID?)
-    /// Values were evicted, so repair must not restore older versions from other owners (E1).
+    /// Values were evicted, so repair must not restore older versions from other owners (rule E1).
     case evictions
     /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
-    /// cluster's clocks ran fast for a while (V3).
+    /// cluster's clocks ran fast for a while (rule V3).
     case clock(HybridClock)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.

@@ -74,7 +74,7 @@ struct PullReplyMessage: PeerMessage {
     var status: Status
     /// The cursor of the next page; nil on the last page.
     var next: UInt64?
-    /// Whether the sender is recovering too, and so may lack writes that it acknowledged (R5).
+    /// Whether the sender is recovering too, and so may lack writes that it acknowledged (rule R5).
     var isRecovering: Bool
     /// The sender's purge horizon for the partition.
     var horizon: PurgeHorizon

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Tracks which partitions are still recovering after a node restarted without some acknowledged
-/// writes. A recovering partition does not count towards quorums (R5).
+/// writes. A recovering partition does not count towards quorums (rule R5).
 ///
 /// Each write was acknowledged by W of the RF owners, possibly including this node. Any RF − W + 1
 /// other owners include one that has the write, so reconciling with that many restores every

@@ -29,8 +29,8 @@ struct ReplicaRecovery {
     var nextRetry = Instant.distantFuture
     /// The time by which all operations involving this node's previous boot have ended. Until then,
     /// a write acknowledged by that boot can still complete by reaching another owner late. Earlier
-    /// copies are kept, but only a copy started after this time proves that nothing is missing (R5,
-    /// decision 0010).
+    /// copies are kept, but only a copy started after this time proves that nothing is missing
+    /// (rule R5, design decision 0010).
     let previousBootDeadline: Instant
     /// Whether each peer was in sync at its first reply. Later replies do not show whether data
     /// survived, because peers that all lost their data recover from each other.
@@ -87,7 +87,7 @@ struct ReplicaRecovery {
 }
 
 /// The recovery protocol: a node that has lost its data pulls each partition from the other owners,
-/// page by page (R5).
+/// page by page (rule R5).
 extension ReplicaRecovery {
     /// Starts recovery of all owned partitions. A partition counts towards no quorum until it has
     /// recovered.
@@ -109,8 +109,8 @@ extension ReplicaRecovery {
         replica.partitions.adopt(new, as: context.id)
         if isFirst {
             // The topology names a previous boot of this node, whose data is lost unless it was
-            // persisted (R5). That boot's epoch can be higher than ours if the wall clock was set
-            // back.
+            // persisted (rule R5). That boot's epoch can be higher than ours if the wall clock was
+            // set back.
             if new.member(context.id)?.bootEpoch != context.bootEpoch {
                 if replica.persistence.isIntact {
                     replica.markAllBehind(context)

@@ -2,8 +2,8 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Serves replica reads and writes to clients that coordinate their own quorums (decisions 0008 and
-/// 0053).
+/// Serves replica reads and writes to clients that coordinate their own quorums (design decisions
+/// 0008 and 0053).
 package struct DirectClientHandler {
     /// The result of handling one frame.
     package enum Progress: Equatable {
@@ -18,7 +18,7 @@ package struct DirectClientHandler {
     /// Batches the replies to one frame; empty between calls.
     private let outbox = Outbox(limit: .max)
 
-    /// Processing of a frame pauses after this many bytes of replies (W6).
+    /// Processing of a frame pauses after this many bytes of replies (rule W6).
     private static let maxReplyBytes = 1 << 20
 
     /// Executes the requests of a frame synchronously and appends the replies to `output`.
@@ -140,7 +140,7 @@ package struct DirectClientHandler {
 
 extension NodeContext {
     /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far
-    /// ahead (V3).
+    /// ahead (rule V3).
     @discardableResult
     package mutating func observe(_ timestamp: UInt64) -> Bool {
         clock.observe(HybridClock(rawValue: timestamp), at: now.wall)

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Batched frames, which carry many replica writes or reads from one peer (decision 0040).
+/// Batched frames, which carry many replica writes or reads from one peer (design decision 0040).
 extension LocalReplica {
     /// Merges a batch of writes that a peer coordinates. Accepted writes are acknowledged in one
     /// batch, and the others individually. Returns false if the frame is malformed.

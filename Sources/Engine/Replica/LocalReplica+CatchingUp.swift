@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Detects that this replica may have missed writes, and that it has caught up (G2).
+/// Detects that this replica may have missed writes, and that it has caught up (rule G2).
 extension LocalReplica {
     private static let maxSilence = Duration.seconds(1)
 

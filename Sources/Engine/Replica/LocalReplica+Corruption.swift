@@ -4,7 +4,7 @@ import GrepvineStorage
 /// Recovery from corrupt records.
 extension LocalReplica {
     /// Starts recovery of a partition that has lost acknowledged records. Until recovery completes,
-    /// the partition counts towards no quorum (R5).
+    /// the partition counts towards no quorum (rule R5).
     mutating func markDataLost(_ partition: Partition, _ context: inout NodeContext) {
         partitions.beginRecovery(of: partition)
         context.events.append(.dataLost)

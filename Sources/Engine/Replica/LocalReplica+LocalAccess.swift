@@ -84,7 +84,7 @@ extension LocalReplica {
             context.metrics.overloaded += 1
             return .overloaded
         // The stored version came from a clock ahead of ours. The general path retries with a
-        // higher version (W2).
+        // higher version (rule W2).
         case .superseded, .evicted, .conflictingValue: return .needsCoordinator
         }
     }

@@ -16,7 +16,7 @@ extension LocalReplica {
             guard let view = RecordView.validated(bytes, checkingCRC: false) else {
                 return .refused(.badRequest)
             }
-            // Apply the same clock skew check as the other owners do (V3).
+            // Apply the same clock skew check as the other owners do (rule V3).
             guard context.clock.observe(view.version.clock, at: context.now.wall) else {
                 return .refused(.clockSkew)
             }
@@ -34,7 +34,7 @@ extension LocalReplica {
     /// Merges a write that this node coordinates and whose local merge was deferred until other
     /// owners had accepted it. Its version was above all local versions when assigned, so any newer
     /// version arrived later. The write then counts as applied and overwritten, unless an atomic
-    /// command may have read the key in between (W2).
+    /// command may have read the key in between (rule W2).
     mutating func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
@@ -53,7 +53,7 @@ extension LocalReplica {
     }
 
     /// Returns the reply to a write when a newer version is stored. If this replica held the
-    /// write's version before, the write has been applied and is acknowledged (W2).
+    /// write's version before, the write has been applied and is acknowledged (rule W2).
     func supersededReply(_ record: RecordView, by newer: Version, _ context: borrowing NodeContext)
         -> WriteCoordinator.Reply
     {
@@ -81,7 +81,7 @@ extension LocalReplica {
     }
 
     /// Counts and logs a record that has the stored version but a different value, which violates
-    /// version uniqueness (V2). The stored value is kept.
+    /// version uniqueness (rule V2). The stored value is kept.
     func reportVersionReuse(_ record: RecordView, _ context: inout NodeContext) {
         context.metrics.versionsReused += 1
         context.log(
@@ -90,7 +90,7 @@ extension LocalReplica {
     }
 
     /// Returns the reply to a write below the purge horizon whose version is not the stored one
-    /// (T2).
+    /// (rule T2).
     func belowHorizonReply(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The Paxos acceptor role of a replica, for atomic commands and transactions (C2).
+/// The Paxos acceptor role of a replica, for atomic commands and transactions (rule C2).
 extension LocalReplica {
     /// Handles Paxos phase 1, and returns false if the ballot is rejected. The ballot's timestamp
     /// must be above the key's version and the purge horizon, so that it can also serve as a

@@ -9,9 +9,9 @@ import GrepvineTransport
 /// files validate requests and build replies on top of these methods.
 package struct LocalReplica: ~Copyable {
     package private(set) var store: RecordStore
-    /// The purge horizon of each partition (T2–T4).
+    /// The purge horizon of each partition (rules T2–T4).
     private(set) var horizons = HorizonTable()
-    /// The Paxos promises that this replica has made (C2).
+    /// The Paxos promises that this replica has made (rule C2).
     private(set) var promises = PaxosPromises()
     private(set) var persistence = PersistenceState()
     private(set) var maintenance = StoreMaintenance()
@@ -20,7 +20,7 @@ package struct LocalReplica: ~Copyable {
 
     // These three do not depend on the records, and keep their own invariants in private fields.
     var partitions = PartitionStates()
-    /// Replies to forwarded commands, saved for outcome recovery (C6).
+    /// Replies to forwarded commands, saved for outcome recovery (rule C6).
     var replyCache: ReplyCache
     /// A buffer that is reused for each batched frame.
     var spareBatch = FrameBatch()
@@ -120,14 +120,15 @@ extension LocalReplica {
             merged.isComplete = false
             return
         }
-        // A timestamp too far ahead is skipped until the local clock approaches it (V3). The copy
-        // is then incomplete, as it is when the store is full.
+        // A timestamp too far ahead is skipped until the local clock approaches it (rule V3). The
+        // copy is then incomplete, as it is when the store is full.
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             merged.isComplete = false
             return
         }
         let hash = store.hash(of: record.key, partition: record.partition)
-        // A promise blocks this record. It is copied again after the atomic command has ended (C2).
+        // A promise blocks this record. It is copied again after the atomic command has ended
+        // (rule C2).
         let promise = promises.isEmpty ? nil : promises.ballot(of: hash)
         if let promise, record.version < promise {
             merged.isComplete = false

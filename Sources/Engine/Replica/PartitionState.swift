@@ -6,12 +6,12 @@ enum PartitionState: Equatable {
     /// The topology does not list this node as an owner.
     case notOwned
     /// The replica may have lost writes that it acknowledged, or cannot tell yet which of its
-    /// records have expired. It stores writes, but counts towards no quorum (R5).
+    /// records have expired. It stores writes, but counts towards no quorum (rule R5).
     ///
     /// With `hasMissedWrites` it will still be catching up when recovery ends.
     case recovering(hasMissedWrites: Bool)
     /// The replica has every write that it acknowledged and counts towards quorums. It may lack
-    /// writes that other owners acknowledged, so a grep or SCAN prefers another owner (G2).
+    /// writes that other owners acknowledged, so a grep or SCAN prefers another owner (rule G2).
     case catchingUp
     /// The replica counts towards quorums and can also serve single-replica queries such as grep.
     case inSync

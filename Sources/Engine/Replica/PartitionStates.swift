@@ -49,7 +49,7 @@ struct PartitionStates {
     mutating func endWaitForTime() { waitsForTime = false }
 }
 
-// Recovery (R5).
+// Recovery (rule R5).
 extension PartitionStates {
     mutating func beginRecovery(ofAllIn topology: Topology, as node: NodeID) {
         recovery = RecoveryTracker(node: node, topology: topology, isRecovering: true)
@@ -68,7 +68,7 @@ extension PartitionStates {
     }
 }
 
-// Catching up (G2).
+// Catching up (rule G2).
 extension PartitionStates {
     /// Records that writes acknowledged before `end` may be missing.
     mutating func markBehind(in partition: Partition, before end: Instant) {

@@ -1,9 +1,9 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// A buffer of replies to Redis GET and SET commands that completed on the fast path (decision
-/// 0040). The runtime delivers them to the connections. These are most of a node's replies, so
-/// their values are stored contiguously, without an allocation per reply.
+/// A buffer of replies to Redis GET and SET commands that completed on the fast path (design
+/// decision 0040). The runtime delivers them to the connections. These are most of a node's
+/// replies, so their values are stored contiguously, without an allocation per reply.
 package struct FastPathReplies: ~Copyable {
     package enum Kind: BitwiseCopyable {
         case ok

@@ -6,7 +6,7 @@ import GrepvineStorage
 /// replies.
 extension Node {
     /// Whether front ends may start more requests. The thresholds are below the hard limits on
-    /// pending requests and on a peer's outbox (W6), because a request uses more memory as it
+    /// pending requests and on a peer's outbox (rule W6), because a request uses more memory as it
     /// progresses.
     package var canAcceptRequests: Bool {
         let limits = context.limits

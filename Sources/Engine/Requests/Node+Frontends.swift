@@ -35,9 +35,9 @@ extension Node {
         dispatchEvents()
     }
 
-    /// Whether a read of the key may find a chunked collection (decision 0048), as far as this node
-    /// knows. Also true while the same connection has a request for the key in flight, which may
-    /// grow the collection.
+    /// Whether a read of the key may find a chunked collection (design decision 0048), as far as
+    /// this node knows. Also true while the same connection has a request for the key in flight,
+    /// which may grow the collection.
     package func mayBeChunked(_ key: UnsafeRawBufferPointer, readBy session: UInt64) -> Bool {
         guard context.replies.order.isIdle(PerKeySequencer.queueID(of: session, key.bytes)) else {
             return true

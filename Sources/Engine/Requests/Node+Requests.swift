@@ -38,7 +38,7 @@ extension Node {
     /// Starts a single-key request.
     ///
     /// - Parameter written: The newest version that the same connection has just written to the
-    ///   key. Reads return nothing older, even at ONE (R4).
+    ///   key. Reads return nothing older, even at ONE (rule R4).
     private mutating func start(
         _ request: Request, _ id: RequestID, after written: Version, until end: Instant
     ) {
@@ -169,7 +169,7 @@ extension Node {
     /// Whether a SET must read the key first, to choose a version above the stored one. This
     /// applies if this node is not an owner and an owner is unreachable. After a conflict, the
     /// coordinator could then not prove that no read has returned the first version, which a retry
-    /// with a new version requires (W2).
+    /// with a new version requires (rule W2).
     private func needsReadBeforeWrite(_ key: Key, _ level: Consistency) -> Bool {
         let partition = Partition(of: key)
         guard level != .one, !context.isOwner(of: partition), let topology = context.topology else {
@@ -228,7 +228,7 @@ extension Node {
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
     /// The stored expiry may have changed since the first attempt, and one version must always
-    /// identify the same record (V2).
+    /// identify the same record (rule V2).
     private static let retryKeepsExpiry = Failure(
         .badRequest,
         "a retry under the same version cannot preserve the expiry: send a new write instead")

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The tombstone GC state of one partition on one replica: its purge horizon and its stable point
-/// (T2–T4).
+/// (rules T2–T4).
 package struct PurgeHorizon: Hashable, Sendable {
     /// The purge horizon. Writes with a timestamp at or below it are rejected, except for copies
     /// from another replica that enforces the same horizon.
@@ -21,7 +21,7 @@ package struct PurgeHorizon: Hashable, Sendable {
 
 /// Encoding of the kind of a tombstone GC round in its limit timestamp. The logical counter is 0
 /// for a full round, in which all owners take part. For a partial round, which excludes an owner,
-/// it is non-zero and identifies the round (T5).
+/// it is non-zero and identifies the round (rule T5).
 extension HybridClock {
     package var isFullRoundLimit: Bool { rawValue & 0xffff == 0 }
 

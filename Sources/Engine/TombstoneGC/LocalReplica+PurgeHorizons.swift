@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Applies purge horizons from GC rounds and from peers, which attach them to every record transfer
-/// (T2–T5).
+/// (rules T2–T5).
 extension LocalReplica {
     /// Purges the tombstones up to `limit`, after all participants of a round have been found to
     /// hold the same records up to there.

@@ -3,7 +3,7 @@ import GrepvineStorage
 
 /// Selects the participants of a tombstone GC round. Normally all owners take part. Under memory
 /// pressure, owners that have been unreachable for a while are excluded, and must copy the
-/// partition again when they return (T5).
+/// partition again when they return (rule T5).
 extension TombstoneGC {
     /// Returns the owners that must agree in a round. Returns nil if this node is not the first
     /// reachable owner, or if an owner is unreachable and cannot be excluded.
@@ -21,7 +21,7 @@ extension TombstoneGC {
 
     /// Whether a round may run with only `count` owners. This requires memory pressure and RF − W +
     /// 1 in-sync owners, which together hold every write acknowledged at QUORUM. Recovery uses the
-    /// same number (R5).
+    /// same number (rule R5).
     func allowsPartialRound(_ count: Int, _ context: borrowing NodeContext) -> Bool {
         let owners = context.topology?.ownersPerPartition ?? 0
         return pressure == .critical

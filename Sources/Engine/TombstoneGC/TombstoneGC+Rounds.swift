@@ -4,7 +4,7 @@ import GrepvineTransport
 
 /// Tombstone GC rounds. Each owner of a partition raises its purge horizon and rejects older
 /// writes. The owners then reconcile their records below the horizon, and purge the tombstones once
-/// their digests match (T2–T4).
+/// their digests match (rules T2–T4).
 extension TombstoneGC {
     /// Starts queued rounds, up to `maxRounds` at a time. Rounds without other participants
     /// complete synchronously, so each call scans a bounded number of keys and leaves the rest to

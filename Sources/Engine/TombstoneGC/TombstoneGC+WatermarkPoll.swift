@@ -4,7 +4,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// Polls all live members for their watermarks, so that purge horizons stay below every write in
-/// flight (T1). A poll is sent only if there is something to purge.
+/// flight (rule T1). A poll is sent only if there is something to purge.
 extension TombstoneGC {
     /// Returns true if it is time to call `startPoll`: once per purge interval, and more often
     /// under memory pressure. Also updates the pressure and the excluded members, and expires an

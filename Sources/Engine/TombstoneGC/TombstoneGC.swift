@@ -3,7 +3,7 @@ import GrepvineStorage
 
 /// Coordinates tombstone garbage collection for the partitions of which this node is the first
 /// reachable owner. Tombstones are purged only below a horizon that the owners have agreed on
-/// (T1–T4, decision 0015).
+/// (rules T1–T4, design decision 0015).
 struct TombstoneGC {
     /// One attempt to advance a partition's stable point to `limit`.
     struct Round {

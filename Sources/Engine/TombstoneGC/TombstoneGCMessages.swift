@@ -12,7 +12,7 @@ struct WatermarkMessage: EmptyMessage {
 }
 
 /// Carries the sender's watermark. Every write that the sender coordinated below this timestamp has
-/// reached all of its owners (T1).
+/// reached all of its owners (rule T1).
 struct WatermarkReplyMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.watermarkReply
 
@@ -38,7 +38,7 @@ struct WatermarkReplyMessage: DecodedMessage, Equatable {
 }
 
 /// Starts a tombstone GC round. The receiver raises the partition's purge horizon to `limit` and
-/// replies with a digest of its records up to that timestamp (T2).
+/// replies with a digest of its records up to that timestamp (rule T2).
 struct HorizonProposeMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.horizonPropose
 
@@ -106,7 +106,7 @@ struct HorizonAckMessage: DecodedMessage, Equatable {
 }
 
 /// Completes a tombstone GC round: all participants hold the same records up to the round's limit,
-/// so they may purge the tombstones below it (T4). Encoded like `HorizonProposeMessage`.
+/// so they may purge the tombstones below it (rule T4). Encoded like `HorizonProposeMessage`.
 struct HorizonStableMessage: DecodedMessage {
     static let kind = PeerMessageKind.horizonStable
 

@@ -80,7 +80,7 @@ extension Node {
         return context.now.wall - oldest
     }
 
-    /// The timestamp up to which all owners of the partition have agreed on its records (T4).
+    /// The timestamp up to which all owners of the partition have agreed on its records (rule T4).
     package func stablePoint(of partition: Partition) -> HybridClock {
         replica.horizons[partition].stable
     }

@@ -3,7 +3,7 @@ import GrepvineGossip
 import GrepvineStorage
 import GrepvineTransport
 
-/// Discovery and adoption of newer topologies (P4).
+/// Discovery and adoption of newer topologies (rule P4).
 extension ClusterFormation {
     /// Whether `new` is a newer topology of this node's cluster that includes this node.
     mutating func accepts(_ new: Topology, _ context: inout NodeContext) -> Bool {
@@ -51,7 +51,7 @@ extension ClusterFormation {
         context.updatePeers()
         if !context.isSoleOwner, !replica.store.hasVersionHistory {
             // A previous boot may have accepted timestamps that were ahead of the current time
-            // (V3). No previous boot exists if this boot formed the cluster.
+            // (rule V3). No previous boot exists if this boot formed the cluster.
             let isFirst = new.epoch == 1 && new.member(context.id)?.bootEpoch == context.bootEpoch
             if isFirst {
                 replica.startHistory(after: HybridClock(rawValue: 0))
@@ -66,7 +66,7 @@ extension ClusterFormation {
 
     /// A membership update that marks a member as dead until gossip hears from it. Dead members are
     /// still probed at their last address, so halves of a cluster that started apart find each
-    /// other (S3).
+    /// other (rule S3).
     static func placeholderUpdate(_ member: Member) -> MembershipUpdate {
         MembershipUpdate(
             id: member.id, name: member.name, address: member.address,

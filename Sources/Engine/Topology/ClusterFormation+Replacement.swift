@@ -2,11 +2,11 @@ import GrepvineDistCore
 import GrepvineGossip
 
 /// Member replacement. A node that finds a cluster formed without it replaces a dead member: the
-/// one named by `--replace`, or else the one with the same name (S1).
+/// one named by `--replace`, or else the one with the same name (rule S1).
 ///
 /// The node takes over the member's ID with a higher boot epoch and an empty store. It recovers
-/// from the other owners before it counts towards a quorum (R5), and messages from the previous
-/// boot are rejected.
+/// from the other owners before it counts towards a quorum (rule R5), and messages from the
+/// previous boot are rejected.
 extension ClusterFormation {
     /// Records the topology of a cluster that this node is not a member of.
     mutating func observeCluster(_ cluster: Topology, _ context: inout NodeContext) {

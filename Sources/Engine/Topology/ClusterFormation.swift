@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Forms a new cluster, or finds and joins an existing one (P5).
+/// Forms a new cluster, or finds and joins an existing one (rule P5).
 ///
 /// Methods that produce a topology return it; `Node.adopt` applies it to the affected components.
 struct ClusterFormation {
@@ -85,7 +85,7 @@ struct ClusterFormation {
         guard let newcomer else { return nil }
         var member = Member(newcomer)
         // Boot epoch 0 matches no boot of the new member, so it recovers before it counts towards a
-        // quorum (R5).
+        // quorum (rule R5).
         member.bootEpoch = 0
         context.log(
             .info, "member-admitted",

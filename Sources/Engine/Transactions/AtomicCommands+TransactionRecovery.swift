@@ -1,9 +1,9 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Recovery of transactions whose coordinator has failed or is slow (decision 0037). Each replica
-/// that holds an overdue intent reads the transaction's commit record. It applies the writes if the
-/// record exists, and otherwise releases the intent.
+/// Recovery of transactions whose coordinator has failed or is slow (design decision 0037). Each
+/// replica that holds an overdue intent reads the transaction's commit record. It applies the
+/// writes if the record exists, and otherwise releases the intent.
 extension AtomicCommands {
     mutating func resolveTransaction(
         _ transaction: CommitRecord.ID, _ context: inout NodeContext, _ replica: inout LocalReplica

@@ -3,9 +3,9 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The coordinator's state for a transaction in progress (decision 0037). The transaction reads its
-/// keys under intents, which are Paxos promises that cannot be preempted, and then writes all of
-/// its changes or none.
+/// The coordinator's state for a transaction in progress (design decision 0037). The transaction
+/// reads its keys under intents, which are Paxos promises that cannot be preempted, and then writes
+/// all of its changes or none.
 struct RunningTransaction {
     enum Stage {
         /// The keys are being read, and nothing has been written yet.

@@ -1,8 +1,8 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
 
-/// An interpreter for EVAL scripts (decision 0057). It must be deterministic: a node runs a script
-/// again whenever the script needs a key that has not been read yet.
+/// An interpreter for EVAL scripts (design decision 0057). It must be deterministic: a node runs a
+/// script again whenever the script needs a key that has not been read yet.
 package protocol ScriptEngine: Sendable {
     /// Runs a script with `KEYS` and `ARGV`. A script that fails leaves `transaction` unchanged.
     ///

@@ -181,7 +181,7 @@ package struct RPCSession {
 
     /// Returns false if the peer has restarted since the handshake. Late frames from its previous
     /// boot must be dropped, because they could invalidate what this replica has already reported
-    /// to the recovering peer (R5).
+    /// to the recovering peer (rule R5).
     private mutating func isCurrentBoot(_ peer: NodeID, _ node: borrowing Node) -> Bool {
         guard peerBoot.seen != node.context.peers.bootsSeen else { return true }
         peerBoot.seen = node.context.peers.bootsSeen

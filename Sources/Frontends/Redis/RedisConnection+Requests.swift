@@ -43,7 +43,7 @@ extension RedisConnection {
     }
 
     /// Sends requests until all are sent (true) or back-pressure applies (false). A reply may be of
-    /// any size, but a client that does not read its output cannot start more requests (W6).
+    /// any size, but a client that does not read its output cannot start more requests (rule W6).
     private func begin(
         _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer

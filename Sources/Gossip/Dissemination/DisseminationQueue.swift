@@ -20,7 +20,7 @@ struct DisseminationQueue: Sendable {
         let kind: Kind
     }
 
-    /// Holds at most one entry per member and kind, so the queue is O(members) (S5).
+    /// Holds at most one entry per member and kind, so the queue is O(members) (rule S5).
     private var queue = TransmitLimitedQueue<Topic>()
     private var lastSequence: Int64 = 0
 
@@ -48,7 +48,7 @@ struct DisseminationQueue: Sendable {
 }
 
 /// Queue of user broadcasts waiting to be piggybacked, holding only the newest per origin and kind
-/// (S5). When the queue is full, the broadcast that was sent most often is dropped.
+/// (rule S5). When the queue is full, the broadcast that was sent most often is dropped.
 struct BroadcastQueue: Sendable {
     static let capacity = 1024
     private var queue = TransmitLimitedQueue<GossipBroadcast>()

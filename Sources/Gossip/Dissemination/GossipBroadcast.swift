@@ -12,13 +12,13 @@ package struct BroadcastKind: RawRepresentable, Hashable, Sendable {
 
     private init(_ number: UInt8) { rawValue = number }
 
-    /// Announces the epoch and digest of the sender's topology (P3).
+    /// Announces the epoch and digest of the sender's topology (rule P3).
     package static let topology = BroadcastKind(1)
 }
 
 /// A best-effort user message from one node to all others, piggybacked on gossip. A newer broadcast
-/// of the same origin and kind replaces an older one in transit (S5). Delivery is neither ordered
-/// nor acknowledged; a sender that needs certainty must repeat the broadcast.
+/// of the same origin and kind replaces an older one in transit (rule S5). Delivery is neither
+/// ordered nor acknowledged; a sender that needs certainty must repeat the broadcast.
 package struct GossipBroadcast: Hashable, Sendable {
     package var origin: MemberIdentity
     package var kind: BroadcastKind

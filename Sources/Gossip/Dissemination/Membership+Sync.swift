@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// Joining through seeds, and state sync for missed updates. Members with a TCP stream compare
-/// their tables over it and exchange the differences (S5). Without a stream, a node pulls the
+/// their tables over it and exchange the differences (rule S5). Without a stream, a node pulls the
 /// peer's table over UDP in ascending id order, one packet at a time.
 extension Membership {
     /// The current upper limit of the retry delay for seeds.
@@ -76,7 +76,7 @@ extension Membership {
     }
 
     /// Requests a page of a peer's member table, and includes this node's own state and metadata.
-    /// The request is padded because the reply may not be larger than the request (S6).
+    /// The request is padded because the reply may not be larger than the request (rule S6).
     mutating func pull(
         after cursor: NodeID?, seed: Address?, isIntroduction: Bool = false, from address: Address,
         into effects: inout [GossipEffect]

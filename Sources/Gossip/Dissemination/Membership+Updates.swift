@@ -63,7 +63,7 @@ extension Membership {
     }
 
     /// Adds an unknown member to the table, even if the update says that it is suspect or dead
-    /// (S2).
+    /// (rule S2).
     private mutating func addMember(
         _ update: MembershipUpdate, from origin: PacketOrigin, isFromSync: Bool, now: Instant,
         into effects: inout [GossipEffect]
@@ -213,7 +213,7 @@ extension Membership {
     }
 
     /// Refutes a suspicion by raising this node's incarnation above the given one. Does nothing
-    /// while the data plane is down (S4).
+    /// while the data plane is down (rule S4).
     mutating func refute(_ incarnation: UInt64) {
         guard isHealthy else { return }
         statistics.refutations += 1

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 /// A gossiped statement about one member: its state and, optionally, its metadata. Every update
 /// carries the name and address, so that a receiver can add a member that it does not know yet
-/// (S2).
+/// (rule S2).
 ///
 /// Merging updates is commutative and idempotent: any order and any repetition give the same view.
 package struct MembershipUpdate: Hashable, Sendable {

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension Membership {
     /// Handles a datagram that the caller has already decrypted. `size` is its size on the wire,
-    /// which limits any reply to an unverified source (S6).
+    /// which limits any reply to an unverified source (rule S6).
     package mutating func receive(
         _ datagram: GossipDatagram, size: Int, from source: Address, now: Instant,
         into effects: inout [GossipEffect]

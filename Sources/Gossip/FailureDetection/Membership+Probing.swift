@@ -110,7 +110,7 @@ extension Membership {
     }
 
     /// Completes a probe on a direct, relayed or stream ack. An ack that reports an unhealthy data
-    /// plane is ignored, so the probe times out (S4).
+    /// plane is ignored, so the probe times out (rule S4).
     mutating func completeProbe(_ nonce: UInt64, isHealthy: Bool) {
         guard isHealthy, probing.complete(nonce) else { return }
         adjustLocalHealth(-1)
@@ -141,7 +141,7 @@ extension Membership {
     }
 
     /// Probes a dead member. The ping carries the dead state, so a member that is running can
-    /// refute it (S3).
+    /// refute it (rule S3).
     mutating func probeDead(at index: Int, now: Instant, into effects: inout [GossipEffect]) {
         var retry = table.peers[index].retry
         // An open stream shows that the host is up, so keep probing often: the member may only be

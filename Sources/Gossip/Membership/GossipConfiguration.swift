@@ -36,7 +36,8 @@ package struct GossipConfiguration: Hashable, Sendable {
     package var resolveIntervalIsolated = Duration.seconds(15)
     package var resolveIntervalConnected = Duration.seconds(60)
     /// The initial delay between probes of a dead member. The delay doubles up to
-    /// `maxDeadProbeDelay`, and probing continues for as long as the member is in the table (S3).
+    /// `maxDeadProbeDelay`, and probing continues for as long as the member is in the table
+    /// (rule S3).
     package var minDeadProbeDelay = Duration.seconds(1)
     package var maxDeadProbeDelay = Duration.seconds(30)
     /// How long a dead or departed member stays in the table, unless it is pinned.

@@ -12,7 +12,7 @@ package enum GossipEffect: Hashable, Sendable {
     /// A datagram or update was rejected. The caller logs this with rate limiting.
     case rejected(GossipRejection)
     /// Peers know this node under a higher boot epoch. The caller must persist a boot epoch above
-    /// `known` and pass it to `Membership.adopt(bootEpoch:)` (S1).
+    /// `known` and pass it to `Membership.adopt(bootEpoch:)` (rule S1).
     case bootEpochBehind(known: UInt64)
     case broadcast(GossipBroadcast)
     /// Another process at this address has the same node id and takes precedence. This process must

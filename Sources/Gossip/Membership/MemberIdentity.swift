@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// A node's id and boot epoch, which together identify one run of the node (S1). Both are persisted
-/// before the node sends anything; the boot epoch increases with every start.
+/// A node's id and boot epoch, which together identify one run of the node (rule S1). Both are
+/// persisted before the node sends anything; the boot epoch increases with every start.
 package struct MemberIdentity: Hashable, Sendable {
     package var id: NodeID
     package var bootEpoch: UInt64
@@ -13,7 +13,7 @@ package struct MemberIdentity: Hashable, Sendable {
 }
 
 /// A member's boot epoch, incarnation and liveness. Of two conflicting states the greater wins
-/// (S1), compared by boot epoch, then incarnation, then alive < suspect < dead < left.
+/// (rule S1), compared by boot epoch, then incarnation, then alive < suspect < dead < left.
 package struct MemberState: Hashable, Comparable, Sendable {
     package var bootEpoch: UInt64
     /// The SWIM incarnation number. Only the member itself increments it.
@@ -73,7 +73,7 @@ extension MemberStatus.Liveness {
 }
 
 /// Hard limits on gossip field sizes and counters, enforced on the wire and in memory regardless of
-/// what peers send (S6).
+/// what peers send (rule S6).
 package enum GossipLimit {
     /// The maximum length of a cluster name. This and the next three limits are in UTF-8 bytes.
     package static let maxClusterNameLength = 64

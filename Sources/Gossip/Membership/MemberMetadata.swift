@@ -3,8 +3,8 @@ package import GrepvineDistCore
 /// The attributes that a member gossips about itself. Metadata is small, changes rarely and is
 /// always replaced as a unit.
 ///
-/// The topology epoch and digest reveal which nodes have a stale topology (P3). `clusterID` and
-/// `viewDigest` let nodes agree on the membership during cluster formation (P5).
+/// The topology epoch and digest reveal which nodes have a stale topology (rule P3). `clusterID`
+/// and `viewDigest` let nodes agree on the membership during cluster formation (rule P5).
 package struct MemberMetadata: Hashable, Sendable {
     package var respPort: UInt16 = 0
     package var httpPort: UInt16 = 0
@@ -21,7 +21,7 @@ package struct MemberMetadata: Hashable, Sendable {
     /// A hash of the set of members that the node considers live.
     package var viewDigest: UInt64 = 0
     /// The number of partitions that are still recovering and do not count towards read quorums
-    /// (R5).
+    /// (rule R5).
     package var recovering: UInt16 = 0
     /// The lowest RPC protocol version that the node supports.
     package var minProtocolVersion: UInt16 = 1

@@ -15,9 +15,9 @@ struct MemberRecord: Sendable {
     /// The smoothed round-trip time from ping to ack.
     var roundTrip: Duration?
     /// The source address of the last direct ack. Only this address may be sent replies that are
-    /// larger than its requests (S6).
+    /// larger than its requests (rule S6).
     var verifiedAddress: Address?
-    /// The backoff between probes while the member is dead (S3).
+    /// The backoff between probes while the member is dead (rule S3).
     var retry: Backoff
     /// Whether the member is in the topology, and so is never removed from the table.
     var isPinned = false
@@ -75,8 +75,8 @@ struct MemberChange: Equatable {
 
 extension MemberRecord {
     /// Merges an update into this record. The greater state wins, the higher metadata version wins
-    /// within a boot epoch, and a higher boot epoch replaces everything (S1). The result does not
-    /// depend on arrival order.
+    /// within a boot epoch, and a higher boot epoch replaces everything (rule S1). The result does
+    /// not depend on arrival order.
     mutating func merge(_ update: MembershipUpdate) -> MemberChange {
         var merge = MemberChange()
         guard update.state.bootEpoch >= state.bootEpoch else { return merge }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// Detection of two processes that use the same node id (S1).
+/// Detection of two processes that use the same node id (rule S1).
 ///
 /// A starting node pings the address at which peers list its id. A reply echoes the random nonce
 /// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry

@@ -51,7 +51,7 @@ extension Membership {
     package var suspectCount: Int { table.liveCount - table.aliveCount }
 
     /// A hash of the ids of the live members, independent of their incarnations. Nodes compare it
-    /// during cluster formation to check that they see the same members (P5).
+    /// during cluster formation to check that they see the same members (rule P5).
     package var viewDigest: UInt64 {
         table.peers.reduce(0) { sum, peer in
             guard peer.liveness.isLive else { return sum }

@@ -5,8 +5,8 @@ package import GrepvineDistCore
 ///
 /// Differences from the paper: probes and gossip run on separate timers; a suspicion counts its
 /// accusers (Lifeguard); dead members are retained and probed, indefinitely if they are in the
-/// topology, so that a healed partition merges automatically (S3); and every ping and ack carries a
-/// digest of the live members, where a mismatch triggers a state sync.
+/// topology, so that a healed partition merges automatically (rule S3); and every ping and ack
+/// carries a digest of the live members, where a mismatch triggers a state sync.
 ///
 /// There are no timer handles: the caller calls `wake` at or after `nextWake`. An early or repeated
 /// call does nothing. A late call is treated as a pause of this node and is not held against peers.
@@ -32,8 +32,8 @@ package struct Membership: Sendable {
     var nextGossip = Instant(nanoseconds: .min)
     /// The cached result of `nextMemberDeadline`, and the table revision for which it is valid.
     var cachedMemberDeadline: (revision: UInt64, at: Instant)?
-    /// The members of the topology, which are never removed from the table (S3). Iteration order is
-    /// never relied on.
+    /// The members of the topology, which are never removed from the table (rule S3). Iteration
+    /// order is never relied on.
     var pinned: Set<NodeID> = []
     /// The members to which the caller has an open TCP stream. Never iterated.
     var links: Set<NodeID> = []
@@ -54,7 +54,7 @@ package struct Membership: Sendable {
     /// The highest plausible boot epoch; updates above it are rejected. Boot epochs are start
     /// times, so the caller advances this limit with its own clock.
     package var maxBootEpoch = GossipLimit.maxCounter / 2
-    /// Whether the data plane is healthy, as reported in every ack (S4).
+    /// Whether the data plane is healthy, as reported in every ack (rule S4).
     var isHealthy = true
 
     /// Creates the state machine for one node.
@@ -136,7 +136,7 @@ package struct Membership: Sendable {
     }
 
     /// Sets whether the data plane is healthy. While it is not, acks report that and this node does
-    /// not refute suspicions (S4).
+    /// not refute suspicions (rule S4).
     package mutating func update(isHealthy: Bool, now: Instant) {
         guard isHealthy != self.isHealthy else { return }
         self.isHealthy = isHealthy
@@ -160,7 +160,7 @@ package struct Membership: Sendable {
 
     /// Reports local evidence that a member has failed, such as a refused connection or a failed
     /// RPC. The member is probed immediately, both directly and indirectly, and is suspected if the
-    /// probe fails (S4).
+    /// probe fails (rule S4).
     package mutating func reportUnreachable(
         _ suspect: NodeID, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -169,7 +169,7 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Sets the members that are never removed from the table: those of the topology (S3).
+    /// Sets the members that are never removed from the table: those of the topology (rule S3).
     package mutating func pin(_ ids: [NodeID]) {
         pinned = Set(ids)
         for index in table.peers.indices {

@@ -3,9 +3,9 @@ import GrepvineDistCore
 /// Adds and removes the outer framing of gossip datagrams.
 ///
 /// A plaintext datagram is magic, format, cluster name, body and CRC-32; a heartbeat omits the
-/// name. An encrypted datagram (S6) is magic, format, cluster name, key id, nonce, body and tag.
-/// This type only reserves space for key id, nonce and tag, so that it knows the final size; the
-/// layer that holds the keys fills them in and encrypts the body in place.
+/// name. An encrypted datagram (rule S6) is magic, format, cluster name, key id, nonce, body and
+/// tag. This type only reserves space for key id, nonce and tag, so that it knows the final size;
+/// the layer that holds the keys fills them in and encrypts the body in place.
 package struct GossipEnvelope: Sendable {
     package let cluster: String
     /// Whether `wrap` produces the encrypted layout instead of the plaintext one.

@@ -1,11 +1,11 @@
 package import GrepvineDistCore
 
 /// The protocol message at the start of a gossip datagram's body. Nonces are random, so only the
-/// receiver of a request can reply to it; a matching reply verifies the source address (S6).
+/// receiver of a request can reply to it; a matching reply verifies the source address (rule S6).
 package enum GossipMessage: Hashable, Sendable {
     /// A direct probe of `target`. Any other node at that address ignores it.
     case ping(nonce: UInt64, target: NodeID, digest: UInt64)
-    /// The reply to a ping. `healthy` is false if the sender's data plane is down (S4).
+    /// The reply to a ping. `healthy` is false if the sender's data plane is down (rule S4).
     case ack(nonce: UInt64, digest: UInt64, healthy: Bool)
     /// Asks the receiver to ping `target` and relay the ack (SWIM's ping-req).
     case pingRequest(nonce: UInt64, target: NodeID)
@@ -23,9 +23,9 @@ package enum GossipMessage: Hashable, Sendable {
     case table(nonce: UInt64, next: NodeID?)
     /// Notifies the receiver that it belongs to a different cluster. Never replied to.
     case reject
-    /// The reply to a ping or pull from another process with this node's id (S1). `established` is
-    /// true if the sender is past its probation period. `firstBootEpoch` is the boot epoch that the
-    /// sender started with, even if it has raised it since.
+    /// The reply to a ping or pull from another process with this node's id (rule S1).
+    /// `established` is true if the sender is past its probation period. `firstBootEpoch` is the
+    /// boot epoch that the sender started with, even if it has raised it since.
     case duplicateNode(nonce: UInt64, established: Bool, firstBootEpoch: UInt64)
 }
 

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// A membership message sent over the TCP stream between two members: a fallback probe when UDP
-/// fails, or a step of a state sync (S5).
+/// fails, or a step of a state sync (rule S5).
 package enum GossipStreamMessage: Hashable, Sendable {
     case probe(nonce: UInt64)
     case probeAck(nonce: UInt64, healthy: Bool)

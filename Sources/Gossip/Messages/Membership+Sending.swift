@@ -38,7 +38,7 @@ extension Membership {
     /// dead state of the receiver goes first, so that the receiver can refute it.
     ///
     /// A quarter of the packet is reserved for user broadcasts if any are queued. Membership
-    /// updates get the rest, and broadcasts may use any space that updates leave (S5).
+    /// updates get the rest, and broadcasts may use any space that updates leave (rule S5).
     mutating func send(
         _ message: GossipMessage, to address: Address, about receiver: NodeID, limit: Int,
         atLeast minimum: Int = 0, into effects: inout [GossipEffect]
@@ -127,7 +127,7 @@ extension Membership {
     }
 
     /// Returns the maximum reply size. To prevent amplification, an unverified source never
-    /// receives more bytes than it sent (S6).
+    /// receives more bytes than it sent (rule S6).
     func limit(for origin: PacketOrigin) -> Int {
         isVerified(origin)
             ? configuration.maxPacketSize : min(origin.size, configuration.maxPacketSize)

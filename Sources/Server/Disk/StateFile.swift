@@ -120,7 +120,7 @@ enum SHA256 {
 
 extension NodeID {
     /// Derives an ID from the cluster and node names, so that a node without persisted state has
-    /// the same ID after every restart (S1).
+    /// the same ID after every restart (rule S1).
     static func derived(cluster: String, name: String) -> NodeID {
         let digest = SHA256.digest(Array(cluster.utf8) + [0] + Array(name.utf8))
         return NodeID(high: word(digest, 0), low: word(digest, 8))

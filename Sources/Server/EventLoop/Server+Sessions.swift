@@ -230,7 +230,7 @@ extension Server {
 
     /// Returns whether to keep reading from a client that is not reading its replies, up to the
     /// read-ahead limits. Otherwise a client that sends its entire pipeline first would deadlock
-    /// (decision 0024).
+    /// (design decision 0024).
     private func mayReadAhead(of session: ServerSession) -> Bool {
         let bytes = session.isOutputBacklogged ? session.connection.input.count : 0
         readAhead += bytes - session.readAhead

@@ -3,7 +3,7 @@ import GrepvineEngine
 import GrepvineTransport
 
 /// Measures the bytes that anti-entropy sends between two replicas to find and repair their
-/// differences, by Merkle tree comparison (A1) and set reconciliation (A2).
+/// differences, by Merkle tree comparison (rule A1) and set reconciliation (rule A2).
 package final class ReconciliationExperiment {
     /// The cost of repairing a given number of differences.
     package struct Row: Sendable {

@@ -6,8 +6,8 @@ import GrepvineEngine
 ///
 /// A version is committed once a QUORUM or ALL read or write has returned it. Version order must
 /// agree with real time: a QUORUM or ALL read that starts later returns nothing older, and such a
-/// write gets a higher version (W2, R2). The same holds for a read at ONE that passes the committed
-/// version as its minimum (R4).
+/// write gets a higher version (rules W2, R2). The same holds for a read at ONE that passes the
+/// committed version as its minimum (rule R4).
 package struct HistoryChecker {
     /// The type of an operation, with its arguments.
     package enum Kind: Hashable, Sendable {
@@ -96,7 +96,7 @@ package struct HistoryChecker {
     /// Maximum difference between a node's wall clock and true time.
     private let skew: Duration
     /// Whether values may be evicted. A read may then miss at any time, but must still never return
-    /// an older version (E1).
+    /// an older version (rule E1).
     private let allowsEviction: Bool
     private var calls: [Call] = []
     private var keys: [Key: KeyHistory] = [:]

@@ -4,9 +4,9 @@ import GrepvineStorage
 
 /// Checks invariants of the cluster's internal state, and the results of greps.
 extension Simulator {
-    /// Checks that every ack of a write is backed by an owner (W1). When the reply is sent, each
-    /// acknowledging owner must hold that version or a newer one, unless it has crashed since the
-    /// call was invoked.
+    /// Checks that every ack of a write is backed by an owner (rule W1). When the reply is sent,
+    /// each acknowledging owner must hold that version or a newer one, unless it has crashed since
+    /// the call was invoked.
     func checkAcks(_ receipt: WriteReceipt, of key: Key, _ call: ClientCall, _ number: Int) {
         guard receipt.version > .zero,
             let topology = machines[call.machine].process?.node.topology

@@ -48,8 +48,8 @@ package struct SimulationPlan: Sendable {
     /// A small memory limit in bytes that forces values to spill to disk. Set in one run in twelve.
     /// Values are then large.
     package private(set) var spillingMemory: Int?
-    /// Bytes of tombstones above which tombstone GC proceeds without unreachable owners (T5). Set
-    /// to 0 in one run in three.
+    /// Bytes of tombstones above which tombstone GC proceeds without unreachable owners (rule T5).
+    /// Set to 0 in one run in three.
     package private(set) var maxTombstoneBytes: Int?
     /// Documents per search batch. In half of the runs it is so small that a grep needs many
     /// batches.
@@ -59,7 +59,8 @@ package struct SimulationPlan: Sendable {
     /// Whether each node persists its ID and topology.
     package private(set) var disks: [Bool]
     package private(set) var skews: [Duration]
-    /// Whether clock skew is so large (up to 10 s) that nodes reject each other's timestamps (V3).
+    /// Whether clock skew is so large (up to 10 s) that nodes reject each other's timestamps
+    /// (rule V3).
     package private(set) var hasLargeClockSkew: Bool
     package private(set) var clients: Int
     /// Whether nodes have a write-ahead log, as in one run in four. Such runs also crash all

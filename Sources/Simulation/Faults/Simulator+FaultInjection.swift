@@ -118,7 +118,7 @@ extension Simulator {
 
     /// Crashes a random node, but only while all other nodes are up and recovered. A QUORUM write
     /// is stored on W = 2 of RF = 3 owners, possibly only in memory, so it survives the loss of W −
-    /// 1 = 1 of them at a time. A second crash before the first node has recovered (R5) could
+    /// 1 = 1 of them at a time. A second crash before the first node has recovered (rule R5) could
     /// destroy the only remaining copy.
     private func crashOne() -> FaultScheduleState.HealAction? {
         let victim = Int.random(in: 0..<machines.count, using: &random)

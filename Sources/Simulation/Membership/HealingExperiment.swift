@@ -5,7 +5,7 @@ import GrepvineGossip
 package enum HealingExperiment {
     /// Partitions the cluster into halves for `time`, heals it, and returns the time until all
     /// nodes have the same view, or nil after 30 s. TCP streams are disabled, so only probes of
-    /// dead members can merge the halves (S3).
+    /// dead members can merge the halves (rule S3).
     package static func partition(
         nodes: Int, lasting time: Duration, seed: UInt64
     ) -> Duration? {

@@ -9,7 +9,7 @@ import GrepvineTransport
 final class SimulatedMachine {
     let index: Int
     var configuration: NodeConfiguration
-    /// The node ID to use without persisted state. It is the same after every restart (S1).
+    /// The node ID to use without persisted state. It is the same after every restart (rule S1).
     let id: NodeID
     let hasDisk: Bool
     var persistedState: PersistentState?

@@ -143,8 +143,8 @@ extension Simulator {
         let (source, target) = toCallee ? ends : (ends.1, ends.0)
         var copies = network.copies(from: source, to: target)
         // TCP delivers each frame at most once. Most frames tolerate duplication anyway, but writes
-        // do not: reporting "nothing was written" relies on an owner's rejection being final (W4).
-        // Retries already cover writes that are sent twice.
+        // do not: reporting "nothing was written" relies on an owner's rejection being final
+        // (rule W4). Retries already cover writes that are sent twice.
         if copies.count > 1, isWrite(bytes) { copies.removeLast() }
         for copy in copies {
             var time = now + copy.delay

@@ -39,7 +39,7 @@ extension Simulator {
             nonce: UInt128(random.next()) << 64 | UInt128(random.next()))
     }
 
-    /// Returns the node's identity with a new boot epoch, as the server computes it (S1).
+    /// Returns the node's identity with a new boot epoch, as the server computes it (rule S1).
     private func loadState(_ machine: SimulatedMachine, _ moment: EventTime) -> PersistentState {
         let started = UInt64(max(1, moment.wall.milliseconds))
         guard var state = machine.persistedState else {

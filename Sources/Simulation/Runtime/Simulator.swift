@@ -88,8 +88,8 @@ final class Simulator {
     }
 
     /// The time against which expiry is checked: true time, or the median of the nodes' times if
-    /// that is earlier. The nodes can lag if all of them restarted while a clock was wrong
-    /// (decision 0031).
+    /// that is earlier. The nodes can lag if all of them restarted while a clock was wrong (design
+    /// decision 0031).
     var expiryCheckTime: WallTime {
         let times = machines.compactMap { machine in
             machine.process?.node.wall(at: clocks(of: machine))

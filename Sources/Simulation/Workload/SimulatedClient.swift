@@ -56,7 +56,7 @@ struct ClientCall {
     var purpose: Purpose
     /// Each machine's crash count at the time of invocation.
     let crashCounts: [Int]
-    /// Whether the call retries a write with an unknown outcome, reusing its version (W4).
+    /// Whether the call retries a write with an unknown outcome, reusing its version (rule W4).
     var isRetry = false
     var isOver = false
 

@@ -76,7 +76,8 @@ extension Simulator {
     }
 
     /// Sends a grep that matches every line and passes each key's committed version as its minimum.
-    /// The result for each key is checked like a read at ONE with that minimum version (R4, G4).
+    /// The result for each key is checked like a read at ONE with that minimum version
+    /// (rules R4, G4).
     func grepAll(of client: Int, at machine: SimulatedMachine) {
         var query = GrepQuery("^")
         var reads: [Key: Int] = [:]

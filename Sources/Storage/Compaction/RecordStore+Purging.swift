@@ -3,7 +3,7 @@ package import GrepvineDistCore
 extension RecordView {
     /// Returns whether this is a tombstone or expired value behind the stable purge horizon. The
     /// result depends only on the record and the horizon, so all owners exclude the same records
-    /// (A3, T4).
+    /// (rules A3, T4).
     package func isPurgeable(behind stable: HybridClock) -> Bool {
         guard clock <= stable else { return false }
         let expiry = expiryMilliseconds

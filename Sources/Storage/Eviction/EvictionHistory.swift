@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
 /// Records the timestamps of evicted keys, so that an equally old or older version is never
-/// accepted as new (E1). Recent evictions are stored per key. Older ones are summarised by their
-/// highest timestamp, the partition's eviction floor.
+/// accepted as new (rule E1). Recent evictions are stored per key. Older ones are summarised by
+/// their highest timestamp, the partition's eviction floor.
 ///
 /// Each partition has a set of 8-way buckets. A full bucket drops its lowest timestamp, which
 /// raises the floor as little as possible. The table has a fixed size once allocated.

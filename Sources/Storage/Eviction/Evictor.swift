@@ -15,7 +15,7 @@ package struct EvictionCounts: Hashable, Sendable {
     package var total: UInt64 { unread + expired + byPeer }
 }
 
-/// The state of the eviction scan (E1): S3-FIFO applied to log segments.
+/// The state of the eviction scan (rule E1): S3-FIFO applied to log segments.
 ///
 /// Segments wait in two FIFO queues: `new` for recent writes, and `main` for segments that survived
 /// a scan. The oldest `new` segment is scanned next while that queue holds more than 10% of the

@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
-/// Eviction under memory pressure (E1). An absent key loses to every version, so the store records
-/// the timestamp of each evicted record. It rejects writes up to that timestamp and reports the
-/// timestamp to readers.
+/// Eviction under memory pressure (rule E1). An absent key loses to every version, so the store
+/// records the timestamp of each evicted record. It rejects writes up to that timestamp and reports
+/// the timestamp to readers.
 extension RecordStore {
     /// Whether any value has been evicted, by this node or by another owner that notified it.
     package var hasEvicted: Bool { !evictor.history.isEmpty }

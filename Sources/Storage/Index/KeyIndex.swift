@@ -174,7 +174,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         bytes = Self.emptyBytes
     }
 
-    /// The slot bit that is set when the key is read, and cleared by the eviction scan (E1).
+    /// The slot bit that is set when the key is read, and cleared by the eviction scan (rule E1).
     static let accessedBit: UInt64 = 1 << 47
 
     /// Points a slot at a new record address, keeping its fingerprint and accessed bit.

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// In-place updates (decision 0045). A record of exactly the same size as its predecessor
+/// In-place updates (design decision 0045). A record of exactly the same size as its predecessor
 /// overwrites it, which leaves no dead bytes to compact.
 extension RecordStore {
     /// Overwrites the stored record in place if that is safe. Returns false, with nothing changed,

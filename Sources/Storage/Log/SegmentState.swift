@@ -5,7 +5,7 @@ import CLinux
 enum SegmentQueue: Int {
     /// Newly written records.
     case new
-    /// Records that have survived an eviction scan (E1).
+    /// Records that have survived an eviction scan (rule E1).
     case main
     /// Tombstones and records no larger than their stubs, for which spilling saves no memory.
     case unspillable

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 /// Spilling to disk, for data sets larger than memory. A record that has not been read recently is
 /// replaced in memory by a stub, and its value is read from the write-ahead log. Records are chosen
-/// by the same scan that evicts values when spilling is off (E1).
+/// by the same scan that evicts values when spilling is off (rule E1).
 extension RecordStore {
     /// Processes the next group of records in the eviction victim, and spills the segment after its
     /// last record. Returns the bytes scanned; nil if the scan cannot continue now.

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// A size-limited queue (W6) of datagrams and frames delayed by fault injection, ordered by
+/// A size-limited queue (rule W6) of datagrams and frames delayed by fault injection, ordered by
 /// delivery time. Items with the same delivery time leave in FIFO order.
 package struct DelayQueue: Sendable {
     /// The socket or connection that a delayed message is sent on or was received from.

@@ -9,7 +9,7 @@ package struct FaultFilter: Sendable {
     private let decoder: FrameDecoder
 
     /// The limit on the total size of delayed messages, in bytes. Messages beyond it are dropped
-    /// and counted as overflow (W6).
+    /// and counted as overflow (rule W6).
     package static let maxDelayedBytes = 16 << 20
 
     package init(seed: UInt64, maxFrameSize: Int) {

@@ -46,9 +46,9 @@ package struct FrameHeader: Hashable, Sendable {
     package var flags: FrameFlags
     package var version: UInt8
     package var requestID: UInt64
-    /// The sender's topology epoch, which reveals an outdated topology on either side (P4).
+    /// The sender's topology epoch, which reveals an outdated topology on either side (rule P4).
     package var epoch: UInt64
-    /// The sender's hybrid logical clock (V1).
+    /// The sender's hybrid logical clock (rule V1).
     package var clock: UInt64
     /// The time for which the sender will still wait for a reply, in milliseconds; 0 means no
     /// deadline.

@@ -137,8 +137,8 @@ enum KeyPlacementFormatter {
 }
 
 extension MemberStatus {
-    /// `ok` if the member's clock offset is within the tolerated skew (V3), otherwise the signed
-    /// offset, such as `+3600.0s`.
+    /// `ok` if the member's clock offset is within the tolerated skew (rule V3), otherwise the
+    /// signed offset, such as `+3600.0s`.
     var clockText: String? {
         guard let clockOffset else { return nil }
         let tenths = clockOffset.wholeMilliseconds / 100

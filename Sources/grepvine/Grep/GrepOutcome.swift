@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// The exit code and warnings of a finished grep. An incomplete result is always reported as such
-/// (G2).
+/// (rule G2).
 struct GrepOutcome: Hashable {
     let code: ExitCode
     /// Warnings for standard error, one per line.

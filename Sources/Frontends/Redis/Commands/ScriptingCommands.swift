@@ -3,7 +3,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
 
-/// EVAL and its variants, SCRIPT and FUNCTION (decision 0034).
+/// EVAL and its variants, SCRIPT and FUNCTION (design decision 0034).
 enum ScriptingCommands {
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(

@@ -46,7 +46,7 @@ package struct HandshakeHello: Hashable, Sendable {
     package var protocols: ClosedRange<UInt16>
     package var role: Role
     /// The expected cluster name. An empty name matches any cluster and is allowed only for
-    /// clients, so that clusters never merge (P5).
+    /// clients, so that clusters never merge (rule P5).
     package var cluster: String
     /// The sender's cluster ID; nil for clients and for nodes that have not joined a cluster.
     package var clusterID: NodeID?

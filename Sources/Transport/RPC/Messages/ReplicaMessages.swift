@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 // The bodies of replica read and write frames, sent by coordinating nodes and clients. They use a
 // fixed binary layout and carry records in the storage format, so a replica appends the received
-// bytes without re-encoding them (decision 0003).
+// bytes without re-encoding them (design decision 0003).
 
 /// The body of a `write` frame: a 24-byte header, the saved replies of any atomic commands that
 /// produced the record, and the record. Header byte 0 is the kind of write, bytes 1 to 7 are the
@@ -12,7 +12,7 @@ package struct WriteMessage {
     /// higher than this one.
     package var expected: Version?
     /// The Paxos ballot, if this write is phase 2 (accept) of an atomic command. The promise made
-    /// to this ballot does not block the write (C2).
+    /// to this ballot does not block the write (rule C2).
     package var ballot: Version?
 
     package static let size = 24
@@ -148,8 +148,8 @@ package enum ReadMessage {
 }
 
 /// The body of a Paxos phase 1 (prepare) request: it reads a key and asks the replica for a promise
-/// (C2). The layout is a 24-byte header, 24 more bytes for a transaction ID if there is one, then
-/// the key.
+/// (rule C2). The layout is a 24-byte header, 24 more bytes for a transaction ID if there is one,
+/// then the key.
 ///
 /// The replica sends a read reply, or an empty rejection frame, after which the proposer retries
 /// later or with a higher ballot.
@@ -202,7 +202,7 @@ package struct PromiseMessage: Hashable, Sendable {
 }
 
 /// The body of a `missedWrite` frame: it reports that `owner` appears to lack this version of
-/// `key`, so that the receiver, which holds the version, stores a hint (H1). The layout is a
+/// `key`, so that the receiver, which holds the version, stores a hint (rule H1). The layout is a
 /// 32-byte header, then the key. There is no reply.
 package struct MissedWriteMessage: Hashable, Sendable {
     package var owner: NodeID
