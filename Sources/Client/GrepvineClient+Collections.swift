@@ -1,12 +1,13 @@
 import GrepvineDistCore
 
-/// Reads of chunked collections. A read of the key returns only the collection's root, which the
-/// client cannot parse; a node turns it into pages of elements (design decision 0057).
+/// Reads of large collections that are stored in chunks. A read of the key returns only the root
+/// record that lists the chunks, which the client cannot parse; a node turns it into pages of
+/// elements (design decision 0057).
 extension Client {
     private static let maxAttempts = 5
 
-    /// Returns the complete collection if `entry` is the root of one, and any other entry
-    /// unchanged.
+    /// If `entry` is the root record (list of chunks) of a large collection, fetches and returns
+    /// the complete collection. Returns any other entry unchanged.
     func reassembled(
         _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
     ) async throws(Failure) -> Entry? {
@@ -14,7 +15,8 @@ extension Client {
         for _ in 0..<Self.maxAttempts {
             guard let root = entry, root.contentType.isChunked else { return entry }
             if let complete = try await readPages(of: key, root: root, timeout) { return complete }
-            // A writer has replaced a chunk. The proposer reads root and chunks between two writes.
+            // A concurrent write replaced a chunk. Have the node read the current list of chunks
+            // itself, so that no write comes between that read and its read of the chunks.
             if let complete = try await readPages(of: key, root: nil, timeout) { return complete }
             entry = try await send(
                 .entry(of: key, level ?? configuration.readConsistency, atLeast: root.version),
@@ -27,8 +29,8 @@ extension Client {
                 + " \(Self.maxAttempts) attempts to read it")
     }
 
-    /// Concatenates all pages of `root`, or of the current root if it is nil. Returns nil if a
-    /// chunk is missing.
+    /// Fetches and joins all pages of a chunked collection. `root` is the record that lists its
+    /// chunks, or nil for the current one. Returns nil if a chunk is missing.
     private func readPages(
         of key: Key, root: Entry?, _ timeout: Duration?
     ) async throws(Failure) -> Entry? {

@@ -58,8 +58,9 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
     /// MiB, fits a 16 MiB value and its key.
     public var maxFrame = 17 << 20
-    /// How long a fan-out waits for an owner's reply. Only tests may raise it, because nodes rely
-    /// on this bound (design decision 0010).
+    /// How long a client-coordinated read or write waits for a replica's reply. Only tests may
+    /// raise it, because nodes assume that no operation stays open much longer (design decision
+    /// 0010).
     package var ownerTimeout = Duration.milliseconds(250)
     /// Whether a slow read is also sent to one more owner (rule R3). Tests that count requests
     /// disable it.

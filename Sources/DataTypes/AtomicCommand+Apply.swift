@@ -65,8 +65,8 @@ extension AtomicCommand {
         return apply(to: &value, context)
     }
 
-    /// The general path: runs the command's handler on the entire value and enforces the size
-    /// limit.
+    /// Runs the command's handler on the entire value and enforces the maximum value size. This is
+    /// the fallback when no fast path applies.
     func applyToAllElements(of value: inout StoredValue?, _ context: Context) -> CommandReply {
         guard let handler = Self.handlers[name] else {
             return .error("ERR '\(name)' is not a single-key command")

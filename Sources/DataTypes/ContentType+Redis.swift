@@ -13,8 +13,8 @@ extension ContentType {
         }
     }
 
-    /// Returns the `kind` for a Redis type name, or 255, which matches no type, for an unknown
-    /// name.
+    /// Returns the numeric type code (`kind`) for a Redis type name such as `hash`. An unknown name
+    /// yields 255, which matches no type.
     package static func kind(redisName: String) -> UInt8 {
         let all: [ContentType] = [.bytes, .hash, .list, .set, .sortedSet, .stream]
         return all.first { $0.redisName == redisName }?.kind ?? 255

@@ -27,7 +27,8 @@ package struct StoredValue: Sendable {
 
         package init(_ value: StoredValue?) { before = value }
 
-        /// Takes over the missing chunks that the last command recorded in `value`.
+        /// Moves the names of the chunks that the last command needed but that were not loaded from
+        /// `value` into this collector.
         package mutating func collect(from value: inout StoredValue?) {
             guard let more = value?.missingChunks, !more.isEmpty else { return }
             names += more
@@ -142,15 +143,16 @@ package struct StoredValue: Sendable {
         }
     }
 
-    /// The size in bytes above which a batch uses an `EditedCollection`. Smaller collections are
-    /// read in microseconds.
+    /// The collection size in bytes above which a batch of commands records its changes in an
+    /// `EditedCollection` overlay. Smaller collections are read in microseconds.
     private static let editThreshold = 16 << 10
 
     /// Whether the value is held as an `EditedCollection`.
     var isEdited: Bool { if case .edited? = parsed { true } else { false } }
 
-    /// Returns whether the `EditedCollection` is certain to stay within `limit`. If not, converts
-    /// it back to plain text.
+    /// Returns whether the collection can remain an `EditedCollection` (text plus pending edits),
+    /// which requires that it cannot grow past `limit` bytes. If not, converts it back to plain
+    /// text.
     ///
     /// - Parameter bytes: The maximum number of bytes that the next command can add.
     mutating func staysEdited(adding bytes: Int, within limit: Int) -> Bool {

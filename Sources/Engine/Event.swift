@@ -39,8 +39,9 @@ package enum Event {
 package struct RequestID: Hashable, Sendable {
     package let session: UInt64
     package let number: UInt64
-    /// The request's entry in the per-key ordering of its connection, which the reply releases; 0
-    /// if it has none. Used only inside the node.
+    /// Identifies the request in the queue that runs a connection's requests on the same key in
+    /// order, so that its reply can start the next one; 0 if it is not queued. Used only inside the
+    /// node.
     var keyOrderTicket: UInt64 = 0
 
     package init(session: UInt64, number: UInt64) {
@@ -66,8 +67,8 @@ package enum Effect {
     indirect case listClients(ClientFilter, RequestID)
     /// Closes the matching Redis client connections and replies with their number.
     indirect case disconnect(ClientFilter, RequestID)
-    /// Sends a gossip datagram. If it has the encrypted format, the runtime first encrypts it with
-    /// the primary key.
+    /// Sends a gossip datagram. If it is laid out for encryption, the runtime first encrypts it
+    /// with the keyring's primary key.
     case datagram([UInt8], to: Address)
     indirect case keyring(KeyringEffect)
     /// Maintains connections to exactly these peers.
@@ -80,7 +81,8 @@ package enum Effect {
     case searchCancel(UInt64)
     /// Builds the grep index of a segment. At most one such task is outstanding.
     indirect case index(IndexTask)
-    /// Writes the state to the data directory, if there is one, before anything is sent.
+    /// Writes the node's identity and topology to the data directory, if there is one, before
+    /// anything is sent.
     indirect case persist(PersistentState)
     indirect case log(LogEvent)
     /// Resolves a host name, off the node's thread.

@@ -58,7 +58,8 @@ extension Node {
         context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
     }
 
-    /// A page that the store will soon write to, for another thread to fault in.
+    /// Returns a memory page that the store will soon write to, so that another thread can take the
+    /// page fault in advance.
     package mutating func takeUpcomingPage() -> UpcomingHugePage? { replica.takeUpcomingPage() }
 
     /// Calls `body` with the replica and the context in a single access to the node.
@@ -84,7 +85,8 @@ extension Node {
         replica.drainLog(body)
     }
 
-    /// Whether a checkpoint would free files or bring the one on disk up to date.
+    /// Whether a checkpoint is worth writing: it would allow log files to be deleted, or the
+    /// checkpoint on disk is out of date.
     package var wantsCheckpoint: Bool {
         replica.store.hasFreed
             || replica.persistence.wantsCheckpoint(isComplete: replica.isComplete(context))

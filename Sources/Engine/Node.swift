@@ -43,7 +43,8 @@ package struct Node: ~Copyable {
     var antiEntropy: AntiEntropy
     /// Copies partitions from their other owners after this node has lost data (rule R5).
     var recovery: ReplicaRecovery
-    /// Advances the purge horizon and purges tombstones that all owners hold (rules T1–T5).
+    /// Agrees with the other owners on which tombstones they all hold, and purges those (rules
+    /// T1–T5).
     var tombstoneGC: TombstoneGC
     /// Compares the wall clocks of the members (design decision 0031).
     var clockSync = ClockSync()
@@ -62,7 +63,8 @@ package struct Node: ~Copyable {
     /// that those on the same key share one Paxos round.
     package var isBatching = false
     private var nextMaintenance = Instant.start
-    /// Keys of other owners at which this node has recently seen chunked collections.
+    /// Keys that this node does not own and has recently found to hold a large collection stored in
+    /// chunks.
     var remoteChunkedKeys: Set<KeyHash> = []
 
     /// Creates and starts a node.
@@ -342,7 +344,8 @@ extension EventTime {
 enum TimerEvent {
     case write(UInt64)
     case read(UInt64)
-    /// Queries a write's replicas again, since they may now be able to reply.
+    /// Resends a write to the replicas that rejected it because of a Paxos promise, which may have
+    /// ended by now.
     case writeRetry(UInt64)
     /// Retries the atomic commands on a key after they were preempted.
     case atomicCommandRetry(Key)

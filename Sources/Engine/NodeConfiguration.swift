@@ -49,7 +49,8 @@ public struct NodeConfiguration: Sendable {
     /// Whether to build trigram indexes for data that has stopped changing, so that a grep scans
     /// less. Default: true.
     public var indexesForGrep = true
-    /// Size in bytes of the blocks that a trigram index distinguishes.
+    /// Size in bytes of the blocks into which a trigram index divides the data. A grep scans or
+    /// skips whole blocks.
     package var indexBlockSize = 8 << 10
     /// Limits on sizes, memory and concurrency.
     public var limits = NodeLimits()
@@ -99,10 +100,10 @@ public struct NodeConfiguration: Sendable {
         /// Tombstones are purged after one second, even if an owner has not seen them (violates
         /// T1).
         case ageBasedPurge
-        /// A write below the purge horizon is accepted, such as a hint replayed after the purge
-        /// (violates T2).
+        /// A write older than the purge horizon (the timestamp up to which tombstones may be
+        /// purged) is accepted, such as a hint replayed after the purge (violates T2).
         case replayAfterPurge
-        /// An owner does not report its evictions to reads (violates E1).
+        /// An owner that has evicted a key does not say so when it replies to a read (violates E1).
         case forgottenEvictions
         /// An owner runs a search although it lacks a version that the client has seen (violates
         /// G4).

@@ -14,7 +14,7 @@ struct CandidateRegions {
     }
 
     private(set) var regions: [Region] = []
-    /// The regions that no index covers.
+    /// The byte ranges of the segment that no trigram index covers.
     private(set) var unindexed: [Region] = []
     var bytes: Int { regions.reduce(0) { $0 + $1.range.count } }
     private(set) var work = SearchStats()
@@ -47,7 +47,8 @@ struct CandidateRegions {
         work.skippedBytes = UInt64(segment.tail - bytes)
     }
 
-    /// Adds one region for each run of adjacent blocks. Returns false if the index is corrupt.
+    /// Adds one byte range to scan for each run of adjacent blocks in `blocks`. Returns false if
+    /// the trigram index is corrupt.
     private mutating func add(_ blocks: BlockSet, of index: SegmentIndex) -> Bool {
         for run in blocks.runs {
             guard let first = index.block(run.lowerBound),

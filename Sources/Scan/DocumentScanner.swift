@@ -7,7 +7,8 @@ import GrepvineStorage
 struct DocumentScanner {
     /// A document that matches the query.
     struct MatchedDocument {
-        /// Points into a segment of the task's snapshot, which stays alive as long as the task.
+        /// The document's record. It points into a segment of the search task's snapshot, which
+        /// stays alive as long as the task.
         let record: RecordView
         /// The number of matching lines, or 1 when the query does not count lines.
         var lineCount: Int
@@ -17,8 +18,8 @@ struct DocumentScanner {
     let selector: DocumentSelector
     let plan: TrigramPlan
     var matcher: LineMatcher
-    /// The prefilter that runs across record boundaries. Nil when each document must be searched
-    /// separately.
+    /// A fast scanner for bytes that every match must contain, run over many records at once. Nil
+    /// when each document must be searched separately.
     private let prefilter: RegionPrefilter?
     private(set) var found: [MatchedDocument] = []
     private(set) var work = SearchStats()
@@ -87,7 +88,8 @@ struct DocumentScanner {
                 work.scannedBytes += UInt64(reached - stop)
                 stop = reached
             }
-            // A candidate may start before `stop` and end after it.
+            // Read slightly past `stop`, the next deadline check, because a possible match may
+            // start before it and end after it.
             let last = min(end, stop + prefilter.maxLength - 1)
             guard let candidate = prefilter.next(in: segment.bytes, from: position, to: last) else {
                 position = stop
@@ -105,8 +107,8 @@ struct DocumentScanner {
         return true
     }
 
-    /// Verifies a prefilter candidate that lies in `record`. Returns the segment offset at which
-    /// the scan resumes.
+    /// Checks whether the possible match that the prefilter found in `record` is a real one.
+    /// Returns the segment offset at which the scan resumes.
     private mutating func inspect(
         at record: RecordView, _ offset: Int, of segment: SegmentSnapshot, candidate: Int,
         before end: Int
@@ -193,7 +195,8 @@ struct DocumentScanner {
             let last = found.count - 1
             found[last].lineCount = min(maxLines, found[last].lineCount + lines)
         } else {
-            // Without a prefilter, `inspect(into:_:)` has already counted the document.
+            // Count the document in the search statistics. Without a prefilter, `inspect(into:_:)`
+            // has already done so.
             if prefilter != nil { work.documents += 1 }
             found.append(MatchedDocument(record: record, lineCount: lines))
         }

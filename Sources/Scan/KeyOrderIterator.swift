@@ -22,10 +22,11 @@ struct KeyOrderIterator {
     /// The total size in bytes of the records returned so far.
     private(set) var visitedBytes = 0
     private(set) var lastKey: Key?
-    /// The serial number of a segment that is corrupt on disk. When set, the iteration skips
-    /// documents.
+    /// The serial number of a segment that is corrupt on disk. When set, the iteration may have
+    /// missed documents.
     private(set) var corruptSegment: UInt64?
-    /// The number of indexed documents in the requested key range, including dead ones.
+    /// The number of indexed documents in the requested key range, including those since
+    /// overwritten or deleted.
     let documentCount: Int
 
     /// A document, and whether it is already known to match.

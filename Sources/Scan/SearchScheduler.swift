@@ -13,13 +13,13 @@ package struct SearchScheduler {
         var task: SearchTask
         let deadline: Instant
         var scan: UInt64
-        /// The subscriber's own copy of the search, once the shared scan has produced its first
-        /// hits.
+        /// This search's own copy of the scan state, made once the scan that it shared with
+        /// identical searches has produced its first hits.
         var search: SnapshotSearch?
         /// Flow control credit: the number of batches that may be produced before more are
         /// requested.
         var credit = SearchScheduler.prefetchBatches + 1
-        /// Whether another search started the scan.
+        /// Whether this search joined a scan that an identical search started.
         var isShared: Bool
         /// The time spent working on this search, excluding time spent waiting.
         var workTime = Duration.zero
@@ -31,7 +31,7 @@ package struct SearchScheduler {
     private struct SharedScan {
         var task: SearchTask
         var subscribers: [UInt64]
-        /// Nil until the scan starts.
+        /// The state of the running scan, or nil until the scan starts.
         var search: SnapshotSearch?
         /// The first batch, which every subscriber receives. Nil until it is ready.
         var firstReport: SearchReport?
@@ -56,7 +56,8 @@ package struct SearchScheduler {
 
     private var subscribers: [UInt64: Subscriber] = [:]
     private var scans: [UInt64: SharedScan] = [:]
-    /// The ID of the most recent scan for each sharing key.
+    /// The ID of the most recent scan for each group of identical searches, which a new search may
+    /// be able to join.
     private var latestScans: [SharingKey: UInt64] = [:]
     private var lastScanID: UInt64 = 0
     /// The IDs of all searches in round-robin order, the most recently served last.
@@ -92,8 +93,9 @@ package struct SearchScheduler {
         order.append(task.id)
     }
 
-    /// Adds a task to a scan that has not started or that reads the same snapshot; returns false
-    /// otherwise. A scan that has not started adopts the snapshot of its newest subscriber.
+    /// Lets a search task share an existing scan if that scan has not started or reads the same
+    /// snapshot; returns false otherwise. A scan that has not started adopts the snapshot of the
+    /// task that joined last.
     private mutating func join(_ scanID: UInt64, _ task: SearchTask) -> Bool {
         guard let scan = scans[scanID], scan.search == nil || task.hasSameSnapshot(as: scan.task)
         else {
@@ -128,8 +130,8 @@ package struct SearchScheduler {
         return report
     }
 
-    /// Removes a search, and its scan if no subscriber remains. Otherwise the scan's work is
-    /// attributed to a remaining subscriber.
+    /// Removes a search. Its scan is removed too, unless other searches share it; the scan's work
+    /// is then attributed to one of them.
     private mutating func remove(_ id: UInt64) -> (subscriber: Subscriber, scan: SharedScan?)? {
         guard let subscriber = subscribers.removeValue(forKey: id) else { return nil }
         order.removeAll { $0 == id }
@@ -219,8 +221,8 @@ extension SearchScheduler {
                 search = try SnapshotSearch(scan.task)
             }
         } catch {
-            // The coordinator compiled this pattern successfully, so it must be running a different
-            // version.
+            // The pattern does not compile here although it did on the coordinator, so the two
+            // nodes must be running different software versions.
             return scan.subscribers.map { finish($0, .unavailable) }
         }
         let start = clock()
@@ -240,7 +242,8 @@ extension SearchScheduler {
         return waiting(scan).flatMap { fork($0) }
     }
 
-    /// Returns an empty progress report for each subscriber of the scan that has credit.
+    /// Returns an empty progress report for each search that shares the scan and has flow control
+    /// credit for another batch.
     private mutating func progressReports(_ scanID: UInt64) -> [SearchReport] {
         (scans[scanID].map(waiting) ?? []).map {
             spendCredit($0)
@@ -252,7 +255,8 @@ extension SearchScheduler {
         scan.subscribers.filter { subscribers[$0].map { $0.credit > 0 } ?? false }
     }
 
-    /// Gives a subscriber its own copy of the shared search and delivers the first batch.
+    /// Gives a search its own copy of the scan that it shared with identical searches, and delivers
+    /// the first batch of hits.
     private mutating func fork(_ id: UInt64) -> [SearchReport] {
         guard let subscriber = subscribers[id], let scan = scans[subscriber.scan],
             let firstReport = scan.firstReport,

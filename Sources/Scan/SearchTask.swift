@@ -86,7 +86,8 @@ package struct SearchReport: Sendable {
     package var work = SearchStats()
     /// The serial number of a segment that the search found corrupt on disk.
     package var corruptSegment: UInt64?
-    /// Whether another search, whose scan this one shared, did most of `work`.
+    /// Whether this search shared the scan of an identical search, which did most of the work
+    /// counted in `work`.
     package var isShared = false
     /// Whether the search was cancelled. `work` then covers the time up to the cancellation.
     package var isCancelled = false

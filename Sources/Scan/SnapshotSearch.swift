@@ -38,7 +38,8 @@ package struct SnapshotSearch {
     /// `shouldYield` ends only this batch, so that the requester learns that the search is still
     /// running.
     package mutating func report(shouldStop: () -> Bool, shouldYield: () -> Bool) -> SearchReport {
-        // The matcher polls too, because a single document may outlast the deadline.
+        // Pass `shouldStop` to the matcher too, because searching a single document may outlast the
+        // deadline.
         withoutActuallyEscaping(shouldStop) { shouldStop in
             scanner.matcher.shouldStop = shouldStop
             defer { scanner.matcher.shouldStop = nil }
@@ -56,7 +57,7 @@ package struct SnapshotSearch {
     private mutating func nextReport(
         shouldStop: () -> Bool, shouldYield: () -> Bool
     ) -> SearchReport {
-        // This owner rejected every requested partition.
+        // There is nothing to search if this node rejected every requested partition.
         if task.partitions.isEmpty { return finalReport(.complete) }
         if !isPrepared, !prepare(shouldStop: shouldStop), isInterrupted {
             return finalReport(.timedOut)
@@ -132,8 +133,8 @@ package struct SnapshotSearch {
         batch.hits.append(hit)
     }
 
-    /// Whether this node has exceeded the limit of the entire query, so that further hits are not
-    /// needed.
+    /// Whether this node alone has found more results than the query's cluster-wide limit, so that
+    /// further hits are not needed.
     private var limitReached: Bool {
         guard let limit = task.query.limit else { return false }
         return (task.query.output == .lines ? matchingLines : documents) > limit

@@ -17,8 +17,8 @@ final class LuaScriptRun {
     /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
     /// make the reply arbitrarily large.
     private var replyElements = 0
-    /// Supplies assumed values for keys that have not been read yet, so that the script can
-    /// continue. If nil, the script is rerun for each such key.
+    /// Supplies assumed values for keys that the script accesses but the node has not fetched yet,
+    /// so that the script can continue. If nil, the script is rerun after each such key is fetched.
     private let assume: ScriptAssumption?
 
     private init(_ context: TransactionContext, _ assume: ScriptAssumption?) {

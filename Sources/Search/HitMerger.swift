@@ -7,7 +7,8 @@ package import GrepvineDistCore
 package struct HitMerger: Sendable {
     /// The buffered hits of one owner.
     private struct Source: Sendable {
-        /// Sorted by key. Hits before `next` have been consumed.
+        /// The hits received from this source, sorted by key. Those before `next` have been
+        /// consumed.
         var hits: [DocumentHit] = []
         var next = 0
         var isFinished = false
@@ -21,7 +22,8 @@ package struct HitMerger: Sendable {
     /// The last key emitted. A duplicate that another source delivers later is dropped.
     private var lastKey: Key?
 
-    /// Adds a source, for an owner that takes over from another.
+    /// Adds another stream of hits to merge, for a node that takes over part of the search from
+    /// another node.
     package mutating func addSource() { sources.append(Source()) }
 
     package init(sources count: Int) {

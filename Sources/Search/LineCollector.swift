@@ -16,7 +16,8 @@ struct LineCollector {
     /// 1-based number.
     private var index = 0
     private var lineNumber = 1
-    /// The number of the last line that earlier pages returned, not counting its after-context.
+    /// The line number of the last line that earlier result pages returned, not counting the
+    /// context lines after it.
     private let resumeLine: Int
     /// The end offset of the after-context that earlier pages returned.
     private var shownContextEnd = 0
@@ -72,8 +73,8 @@ struct LineCollector {
         shownContextEnd = skipLines(query.contextAfter, from: index)
     }
 
-    /// Adds one line of after-context. Once the hit limit is reached, a matching context line is
-    /// marked as a match but not counted.
+    /// Adds one context line after a hit. Once the maximum number of hits is reached, a context
+    /// line that matches is marked as a match but not counted.
     private mutating func addTrailing(
         of bytes: UnsafeRawBufferPointer, isPastLimit: Bool, _ finder: inout LineFinder
     ) {

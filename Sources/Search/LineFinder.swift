@@ -41,7 +41,7 @@ struct LineFinder: Sendable {
     /// surrounding bytes.
     private let hasNoAssertions: Bool
     private let automaton: GlushkovNFA
-    /// Nil if the strategy never needs the lazy DFA.
+    /// The lazy DFA, or nil if the search strategy never needs it.
     private var dfa: LazyDFA?
     private var nfa: BitParallelNFA?
     private var spanFinder: MatchSpanFinder?
@@ -90,11 +90,12 @@ struct LineFinder: Sendable {
         }
     }
 
-    /// A literal with a lower rarity occurs in too many lines to be a useful prefilter.
+    /// The minimum rarity score (see `ByteFrequency`) of a prefilter literal. A more common literal
+    /// occurs in too many lines to be worth scanning for.
     private static let minRarity = 105
 
-    /// The factor by which a byte sequence must be rarer than the literals to be preferred, because
-    /// scanning for it is slower.
+    /// A prefilter for a sequence of byte sets is slower than one for literals, so it is chosen
+    /// only if its matches are this many times rarer.
     private static let byteSequenceCost = 4.0
 
     private static func prefilter(for syntax: RegexAST) -> Prefilter? {
@@ -140,8 +141,9 @@ struct LineFinder: Sendable {
         return unsafe scanner.lines(in: bytes, from: 0, upTo: limit)
     }
 
-    /// Searches with the prefilter, falling back to the automaton when candidates are too frequent.
-    /// Returns the offset at which to resume, or nil if a verified candidate was appended.
+    /// Scans for the next matching line with the prefilter, falling back to the automaton when the
+    /// prefilter reports too many candidates. Returns nil if it confirmed a candidate and appended
+    /// its offset, and otherwise the offset at which to resume.
     private mutating func appendByPrefilter(
         _ prefilter: Prefilter, in bytes: UnsafeRawBufferPointer, from start: Int,
         to offsets: inout [Int]

@@ -20,7 +20,8 @@ extension LineMatcher {
                 let next = unsafe bytes.lineFeed(
                     from: min(end + size, bytes.count) - 1, to: bytes.count)
                 end = min(next + 1, bytes.count)
-                // Lines are streamed normally as long as no later NUL byte can affect them.
+                // A NUL byte marks the document as binary. Stop streaming once one is near enough
+                // to affect which of these lines are reported.
                 if query.binary != .text,
                     let offset = unsafe lookahead.firstNUL(in: bytes, near: end, query)
                 {
@@ -150,8 +151,8 @@ private struct NULLookahead {
         return nil
     }
 
-    /// Returns the look-ahead distance in bytes. A ripgrep read fills its buffer, which doubles
-    /// until it holds a line and the context retained before that line.
+    /// Returns how many bytes ahead of the search to check for a NUL byte. This covers one read
+    /// into ripgrep's buffer, which doubles until it holds a line and the context lines before it.
     private func margin(_ query: GrepQuery) -> Int {
         let context = max(query.contextBefore, query.contextAfter)
         return Self.step + 2 * (min(context, 1 << 20) + 3) * maxLineLength

@@ -101,7 +101,7 @@ package struct LineMatcher: Sendable {
     }
 
     /// Finds the hits in `bytes`. Returns true if it read to the end, and false if it stopped at
-    /// the hit limit.
+    /// the maximum number of hits for one document.
     private mutating func find(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) -> Bool {
@@ -145,9 +145,9 @@ package struct LineMatcher: Sendable {
 }
 
 extension LineMatcher {
-    /// Searches up to the `BinaryCutoff` of the first NUL byte. Lines found before it are reported
-    /// with the NUL's offset. Count and key outputs omit such a document, because a partial count
-    /// would be wrong.
+    /// Searches a document only as far as ripgrep would before it detects the first NUL byte (see
+    /// `BinaryCutoff`). Lines found until then are reported with the NUL's offset. Count and key
+    /// outputs omit such a document, because a partial count would be wrong.
     private mutating func findUpToNUL(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
@@ -189,8 +189,9 @@ extension LineMatcher {
         }
     }
 
-    /// Returns the cutoff for the NUL byte at `offset`. With context lines, the bytes that ripgrep
-    /// retains between reads depend on which lines it printed.
+    /// Returns how far ripgrep would have searched when it detects the NUL byte at `offset`. With
+    /// context lines, the bytes that ripgrep retains between reads depend on which lines it
+    /// printed.
     mutating func cutoff(
         of offset: Int, in bytes: UnsafeRawBufferPointer
     ) -> BinaryCutoff {

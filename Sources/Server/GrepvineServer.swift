@@ -68,10 +68,12 @@ public final class GrepvineServer: @unchecked Sendable {
     let writeAheadLog: WriteAheadLog?
     let diskThread: DiskThread?
     let diskReports: Mailbox<DiskThread.Report>?
-    /// IDs of the sessions whose cold values have been read from disk.
+    /// IDs of the sessions that can resume, because the spilled values that they waited for have
+    /// been read from disk.
     let coldReadReports: Mailbox<UInt64>
     let coldReadThread: ColdReadThread?
-    /// Whether the disk thread has a job whose report is still outstanding.
+    /// Whether the disk thread was given a job (an fsync or a checkpoint) and has not yet reported
+    /// its result.
     @exclusivity(unchecked) var isDiskBusy = false
     /// Whether a disk write or fsync has failed. No further output is sent after that.
     @exclusivity(unchecked) var hasDiskFailed = false
@@ -90,7 +92,8 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The session that received the last reply, cached because consecutive replies often go to the
     /// same session.
     @exclusivity(unchecked) var lastRepliedSession: ServerSession?
-    /// Fast path replies taken from the node for delivery to their sessions.
+    /// Replies to plain GETs and SETs (the fast path), taken from the node for delivery to their
+    /// sessions.
     @exclusivity(unchecked) var fastPathReplies = FastPathReplies()
     @exclusivity(unchecked) var links: [NodeID: PeerLink] = [:]
     /// Injects faults into peer traffic; nil without `--enable-chaos`.
@@ -223,8 +226,8 @@ public final class GrepvineServer: @unchecked Sendable {
             try DiskThread(directory: $0.directory, reports: searchReports!)
         }
         var progress = log
-        // A node that spills loads log files into a quarter of its memory limit. The rest is for
-        // the keys of cold values.
+        // A node that spills values to disk loads log files into only a quarter of its memory
+        // limit. The rest is needed for the keys of the values that stay on disk.
         let memory = spillLimit.map { $0 / 4 } ?? configuration.node.limits.maxMemory
         let persisted = try writeAheadLog?.read(memory: memory) {
             progress.write($0, at: SystemClock.now().wall)
@@ -241,9 +244,9 @@ public final class GrepvineServer: @unchecked Sendable {
         warnAboutIdentity(isPersistedMember: loadState.topology != nil)
     }
 
-    /// Loads or creates the node's identity, with a boot epoch above all previous ones. The
-    /// persisted ID is used only if the node has joined a cluster; otherwise the ID is derived from
-    /// the cluster and node names.
+    /// Loads or creates the node's identity, with a boot epoch (the number of this run) above all
+    /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
+    /// ID is derived from the cluster and node names.
     private static func loadState(
         _ file: StateFile?, _ configuration: NodeConfiguration, now: EventTime
     ) throws(DataDirectoryError) -> PersistentState {
@@ -301,7 +304,8 @@ public final class GrepvineServer: @unchecked Sendable {
         prefaultThread.start(name: configuration.node.name)
         diskThread?.start(name: configuration.node.name)
         coldReadThread?.start(name: configuration.node.name)
-        // Called after starting the workers, which would otherwise inherit the short time slice.
+        // Shorten this thread's scheduler time slice only after starting the worker threads, which
+        // would otherwise inherit it.
         grepvine_shorten_time_slice()
         logEvent(
             LogEvent(

@@ -77,15 +77,16 @@ public func withServer<Value>(
         return value
     } catch {
         server.stop()
-        // If the node failed, its error is more informative and takes precedence.
+        // If the node itself failed, throw the node's error, which is more informative than the one
+        // caught here.
         try await running.value
         throw error
     }
 }
 
 extension ServerConfiguration {
-    /// This configuration with an empty node name and host label replaced by the defaults that the
-    /// command line uses.
+    /// A copy of this configuration in which an empty node name or host label is replaced by the
+    /// default that the command line uses.
     var named: Self {
         var named = self
         if node.name.isEmpty {

@@ -1,7 +1,8 @@
 import GrepvineDistCore
 package import GrepvineEngine
 
-/// Options for a simulation run. Only the planted bug changes the behaviour of a seed.
+/// Options for a simulation run. Only `plantedBug`, a deliberate bug that the checks should catch,
+/// changes what happens for a given seed.
 package struct SimulationOptions: Sendable {
     package var plantedBug: NodeConfiguration.PlantedBug?
     /// Whether to record a readable log of the run.
@@ -22,7 +23,8 @@ package struct SimulationReport: Sendable {
     package let calls: Int
     package let succeeded: Int
     package let greps: Int
-    /// Number of complete greps that were also checked as reads.
+    /// Number of greps that covered all partitions and whose per-key results were checked for
+    /// staleness like reads.
     package let checkedGreps: Int
     /// Number of committed multi-key transactions.
     package let transfers: Int

@@ -4,7 +4,7 @@ import GrepvineDistCore
 struct PartitionCounters {
     var digest = PartitionDigest.empty
     var values = 0
-    /// The number of values that are chunks of chunked collections.
+    /// The number of values that are chunks: separately stored sections of a large collection.
     var chunks = 0
     /// The number of values in databases other than 0 (`Database`).
     var otherDatabaseValues = 0
@@ -15,8 +15,8 @@ struct PartitionCounters {
     var expiring = 0
     /// A lower bound on the expiry times of the partition's values, recomputed by the expiry scan.
     var earliestExpiry = Int64.max
-    /// A lower bound on the purge horizon at which any of the partition's tombstones can be purged,
-    /// recomputed by each purge.
+    /// A lower bound on how far the purge horizon (the time up to which tombstones may be purged)
+    /// must advance to free any tombstone of the partition. Recomputed by each purge.
     var earliestPurge = UInt64.max
 
     private static let largeRecordThreshold = 4 << 10

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// A summary of one record for anti-entropy: its salted id in this exchange, its timestamp, and the
-/// key hash that locates it.
+/// A summary of one record for anti-entropy: an id hashed from its key, its version and the salt of
+/// the current comparison; its timestamp; and the key hash that locates it.
 package struct AntiEntropyEntry: Hashable, Sendable {
     package let name: UInt64
     package let clock: HybridClock

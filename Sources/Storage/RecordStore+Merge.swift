@@ -20,9 +20,9 @@ extension RecordStore {
             hash, expected, isCopy: false)
     }
 
-    /// Merges an encoded record that has been validated. `isCopy` marks a record copied from
-    /// another owner; such a delete is accepted even if it is older than an eviction, because all
-    /// owners must have it.
+    /// Stores a validated, encoded record if its version is higher than the stored one. `isCopy`
+    /// marks a record copied from another owner. A copied delete is accepted even if it is older
+    /// than an evicted version of the key, because all owners must have it.
     package mutating func merge(
         _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
         isCopy: Bool = false
@@ -41,8 +41,9 @@ extension RecordStore {
         if let version = stored?.version {
             if version == source.version {
                 if stored.map(source.isSameValue(as:)) == false { return .conflictingValue }
-                // The stored tombstone may be a copy that is older than an eviction. It is held
-                // only for the other owners and must not count as an ack for its writer.
+                // The same tombstone is already stored, but it may be older than an evicted version
+                // of the key and accepted only as a copy from another owner. Its writer must then
+                // get a rejection rather than an ack.
                 if source.kind == .tombstone,
                     let limit = evictionLimit(source, hash, isCopy: isCopy)
                 {
@@ -85,7 +86,7 @@ extension RecordStore {
     }
 
     /// Returns whether the record fits under the memory limit. If not, counts the rejection and
-    /// compacts so that the next merge may succeed.
+    /// compacts so that the next write may succeed.
     private mutating func checkCapacity(
         for source: RecordWriter.Source, _ size: Int, replacing stored: RecordView?
     ) -> Bool {
@@ -96,8 +97,7 @@ extension RecordStore {
     }
 
     /// Removes a key without leaving a tombstone if its record still has this version, for example
-    /// on eviction or for a tombstone behind the purge horizon. Returns whether the key was
-    /// removed.
+    /// to evict a value or purge an old tombstone. Returns whether the key was removed.
     package mutating func remove(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, ifVersion version: Version
     ) -> Bool {

@@ -20,12 +20,13 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var expiryScan = ExpiryScan()
     var evictor: Evictor
     var versionHistory = VersionHistory()
-    /// The keys of chunks stored since the last `takeNewChunks`. May contain duplicates.
+    /// The keys of the chunks (separately stored sections of large collections) written since the
+    /// last `takeNewChunks`. May contain duplicates.
     var newChunks: [Key] = []
     package var keyspaceEvents = KeyspaceEventBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
     var corruptOnDisk: [Partition] = []
-    /// The number of merges rejected at the memory limit, counting each retry.
+    /// The number of writes rejected at the memory limit, counting each retry.
     package internal(set) var rejectedMerges: UInt64 = 0
 
     package init(configuration: StoreConfiguration) {
@@ -58,7 +59,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     /// Like `find`, but also sets the record's accessed bit, which delays its eviction (rule E1).
-    /// This costs one store to an already cached line, and only if the bit was clear.
+    /// This costs one memory write to a line already in the CPU cache, and only if the bit was
+    /// clear.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         if configuration.evictsOrSpills, slot.pointee & KeyIndex.accessedBit == 0 {
@@ -72,7 +74,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     /// Returns the number of keys of database 0 in a partition whose newest record is a value,
-    /// excluding chunks.
+    /// excluding the internal keys that hold chunks of large collections.
     package func liveKeys(in partition: Partition) -> Int {
         let state = partitions[Int(partition.number)]
         return state.values - state.chunks - state.otherDatabaseValues
@@ -82,7 +84,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         partitions[Int(partition.number)].tombstones
     }
 
-    /// The number of keys in all databases whose newest record is a value, excluding chunks.
+    /// The number of keys in all databases whose newest record is a value, excluding the internal
+    /// keys that hold chunks of large collections.
     package var liveKeys: Int { totals.values - totals.chunks }
 
     /// Whether any value's record is larger than 4 KiB.
@@ -92,7 +95,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// Each page is returned once.
     package mutating func takeUpcomingPage() -> UpcomingHugePage? { segments.upcoming.take() }
 
-    /// The number of stored chunks of chunked collections.
+    /// The number of stored chunks: sections of large collections, each under its own internal key.
     package var chunks: Int { totals.chunks }
 
     package mutating func takeNewChunks() -> [Key] {

@@ -6,11 +6,12 @@ package struct StoreConfiguration: Sendable {
     /// The size of the first segment in bytes. Later segments grow with the store, so that an idle
     /// node uses little memory.
     package var firstSegmentSize: Int
-    /// The limit for segments and indexes together, in bytes; nil for no limit. At the limit,
-    /// merges return `overloaded`. A quarter is reserved as headroom for dead bytes and compaction.
+    /// The memory limit for segments and indexes together, in bytes; nil for no limit. At the
+    /// limit, writes are rejected as `overloaded`. A quarter is reserved as headroom for dead bytes
+    /// and compaction.
     package var memoryLimit: Int?
     /// Whether values that have not been read recently are evicted near the memory limit, so that
-    /// merges keep succeeding (rule E1).
+    /// writes keep succeeding (rule E1).
     package var evicts: Bool
     /// Whether values that have not been read recently are spilled to disk: they leave memory but
     /// remain readable from the log.

@@ -41,7 +41,7 @@ package struct StoreStatistics: Hashable, Sendable {
     /// The number of evicted keys recorded individually in the eviction history.
     package var evictionHistoryCount: Int
     package var evictionHistoryBytes: Int
-    /// The bytes of live records spilled to disk. Only their stubs use memory.
+    /// The bytes of live records spilled to disk. Only a small stub of each stays in memory.
     package var coldBytes: Int
     /// The average bytes per live key: its record plus its share of the key index. Tombstones are
     /// excluded.

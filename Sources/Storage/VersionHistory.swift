@@ -11,7 +11,8 @@ struct VersionHistory: ~Copyable {
     /// One table entry, initially all zeroes.
     private struct Entry {
         var version: Version
-        /// The highest timestamp that was displaced from this entry.
+        /// The highest timestamp of any version that a colliding version has pushed out of this
+        /// table entry.
         var maxDisplaced: HybridClock
     }
 
@@ -97,8 +98,9 @@ extension RecordStore {
     /// Whether replaced versions are recorded. False on a node that has never had peers.
     package var hasVersionHistory: Bool { versionHistory.isEnabled }
 
-    /// Records the version of an atomic command that arrived after a newer one. The command still
-    /// counts as applied just before the newer write, because its promise kept older writes out.
+    /// Adds to the history the version of an atomic command (a read-modify-write through Paxos)
+    /// that arrived after a newer write. The command still counts as applied just before that
+    /// write, because its Paxos promise kept older writes out.
     package mutating func recordSuperseded(_ version: Version) { versionHistory.insert(version) }
 
     /// Returns whether the version was once stored here and then replaced or removed; nil if that

@@ -116,7 +116,8 @@ struct MembershipCommand: Sendable {
         print(StallExperiment.table(rows, runs: runs))
     }
 
-    /// Runs a healing experiment for every seed, and prints a summary and the failed seeds.
+    /// Runs an experiment on recovery from a partition or restart for every random seed, and prints
+    /// a summary and the seeds that failed.
     private func runHealingExperiment(_ run: @escaping @Sendable (UInt64) -> Duration?) async
         -> Int32
     {

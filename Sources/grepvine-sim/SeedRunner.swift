@@ -7,8 +7,8 @@ import GrepvineSimulation
     import Glibc
 #endif
 
-/// Runs the requested seeds in parallel. Progress and failures go to stderr, and the summary goes
-/// to stdout.
+/// Runs one simulation per requested random seed, in parallel. Progress and failures go to stderr,
+/// and the summary goes to stdout.
 struct SeedRunner {
     private let arguments: Arguments
     private let startTime = Self.seconds
@@ -25,8 +25,9 @@ struct SeedRunner {
 
     init(_ arguments: Arguments) { self.arguments = arguments }
 
-    /// Runs the seeds and returns the exit code: 0 if all passed, 1 if any had a violation. With a
-    /// planted bug, no new seed starts after the first violation.
+    /// Runs a simulation for each seed and returns the exit code: 0 if all passed, 1 if any
+    /// violated an invariant. If a bug was planted to test the checks, no new seed starts after the
+    /// first violation.
     mutating func run() async -> Int32 {
         var options = SimulationOptions()
         options.plantedBug = arguments.plantedBug

@@ -188,7 +188,8 @@ extension Dispatcher {
         }
     }
 
-    /// Moves the link's batched fan-out requests into its output buffer.
+    /// Moves the batched replica reads and writes for this node into the connection's output
+    /// buffer.
     func flushBatches(of link: NodeLink) {
         guard let connection = link.connection else { return }
         let (epoch, timestamp) = (topology?.epoch ?? 0, clock.latest)

@@ -32,7 +32,8 @@ final class Dispatcher: @unchecked Sendable {
     var poller: Poller
     @safe @exclusivity(unchecked) var now = SystemClock.instant()
     var random = SeededGenerator(seed: .random(in: .min ... .max))
-    /// The time of the next sweep, which is no later than the earliest deadline or link timer.
+    /// When to next check for expired call deadlines and connection timers; never after the
+    /// earliest.
     private var nextSweep = Instant.distantFuture
     var links: [Address: NodeLink] = [:]
     var linksByToken: [UInt64: NodeLink] = [:]
@@ -58,7 +59,7 @@ final class Dispatcher: @unchecked Sendable {
     }
     /// The topology request in flight, if any.
     var refreshCall: PendingCall?
-    /// The earliest time at which a newer epoch may trigger another refresh.
+    /// The earliest time at which a node's newer topology epoch may trigger another topology fetch.
     var refreshNotBefore = Instant.start
     /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
     /// reused (rule V2).
@@ -66,7 +67,7 @@ final class Dispatcher: @unchecked Sendable {
     /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
     /// time.
     private var lastClockReading: (time: WallTime, at: Instant)?
-    /// Until this time, nodes assign the timestamps of this client's writes.
+    /// After clock skew is detected, the client lets nodes timestamp its writes until this time.
     var clientTimestampsResumeAt = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
     @safe @exclusivity(unchecked) var ownerGroups = OwnerGroupCache()
@@ -165,7 +166,7 @@ final class Dispatcher: @unchecked Sendable {
         if timestamp > 0 { lastClockReading = (HybridClock(rawValue: timestamp).wall, now) }
     }
 
-    /// Schedules a sweep no later than `time`.
+    /// Makes the event loop check call deadlines and connection timers no later than `time`.
     func wake(at time: Instant) { nextSweep = min(nextSweep, time) }
 
     /// Expires overdue calls and fires link timers. A sweep visits every call, but runs only when
@@ -224,7 +225,7 @@ final class Dispatcher: @unchecked Sendable {
             }
             close(link)
         }
-        // Fail the calls that the final flush returned to the backlog.
+        // Fail the calls that the last output flush before shutdown left waiting to be rerouted.
         for call in backlog { finish(call, failure) }
         links = [:]
         resumeCompleted()

@@ -38,21 +38,22 @@ final class NodeLink {
     /// The calls to send as soon as the link is ready.
     @safe @exclusivity(unchecked) var queue: [PendingCall] = []
     @safe @exclusivity(unchecked) var inFlight: [UInt64: PendingCall] = [:]
-    /// The number of fan-out requests awaiting a reply on this link.
+    /// The number of client-coordinated reads and writes that await this node's reply.
     @safe @exclusivity(unchecked) var pendingFanOutCount = 0
-    /// The fan-out requests batched in this loop iteration and not yet moved to the output buffer.
+    /// Client-coordinated requests batched in this event loop iteration, not yet in the output
+    /// buffer.
     @safe @exclusivity(unchecked) var writes = ClientBatch(.writeBatch)
     @safe @exclusivity(unchecked) var reads = ClientBatch(.versionBatch)
     @safe @exclusivity(unchecked) var gets = ClientBatch(.readBatch)
     /// True if the node accepts batch frames and its batched replies fit `maxFrame`.
     @safe @exclusivity(unchecked) var supportsBatches = false
-    /// The node's `keepsAllInMemory` flag from the handshake.
+    /// True if the node's handshake said that it neither evicts values nor spills them to disk.
     @safe @exclusivity(unchecked) var keepsAllInMemory = false
-    /// No bytes of fan-outs with this ID or higher have been transmitted on this link.
+    /// Client-coordinated requests with this ID or higher have sent no bytes to this node yet.
     var firstUnsentFanOutID: UInt64 = 0
-    /// True if a fan-out request to the node timed out and the node has sent nothing since.
+    /// True if a client-coordinated request to the node timed out and it has sent nothing since.
     @safe @exclusivity(unchecked) var isUnresponsive = false
-    /// The estimated tail latency of fan-out reads, which determines the hedge delay (rule R3).
+    /// The node's estimated tail latency for reads, which sets the delay before hedging (rule R3).
     @safe @exclusivity(unchecked) var tailLatency = TailLatencyEstimator()
     /// The request IDs of greps whose caller is gone. Each stream is cancelled when its next batch
     /// arrives.

@@ -177,7 +177,8 @@ extension Dispatcher {
     }
 
     func finish(_ call: PendingCall, _ failure: Failure) {
-        // An owner may have stored the client's earlier fan-out attempt, so the outcome is unknown.
+        // If the client already sent this write directly to the replicas, one may have stored it,
+        // so the failure must say that the outcome is unknown.
         let failure =
             failure.isDefinite && call.timestampFloor != nil ? failure.indefinite : failure
         finish(call, .init(result: .failure(failure)))

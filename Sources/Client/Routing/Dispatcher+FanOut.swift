@@ -9,8 +9,8 @@ extension Dispatcher {
     /// the other's timestamp for clock skew (rule V3).
     private static let clientTimestampPause = Duration.seconds(1)
 
-    /// Starts a fan-out for the call if possible, and returns whether it did. Each call is tried
-    /// once, and only if it specifies a consistency level.
+    /// Sends the call directly to its key's replicas if possible, and returns whether it did. This
+    /// is tried once per call, and only if the call specifies a consistency level.
     func tryFanOut(_ call: PendingCall) -> Bool {
         guard call.mayFanOut, case .direct = configuration.routing,
             case .owner(let partition) = call.target
@@ -76,7 +76,8 @@ extension Dispatcher {
     {
         let links = group.preferred.links
         if links.allSatisfy({ canAccept(size, $0) && !$0.isUnresponsive }) {
-            // The preferred owner needs to see the reads if it evicts or spills values (rule E1).
+            // A node that evicts values or spills them to disk must see reads to know which keys
+            // are in use, so reads then go to the key's first owner instead of rotating (rule E1).
             let canRotate = level != .one && links.allSatisfy { $0.keepsAllInMemory }
             return canRotate ? group.order(for: fanOuts.nextID) : group.preferred
         }
@@ -138,7 +139,8 @@ extension Dispatcher {
         let key = fanOut.key.bytes
         markDirty(link)
         guard link.supportsBatches, key.count <= ClientBatch.maxItemSize,
-            // A batched reply cannot say whether the version `atLeast` was deleted.
+            // A read with a minimum version is not batched: a batched reply cannot say whether that
+            // version was deleted.
             fanOut.read?.atLeast == .zero
         else {
             link.connection?.output.appendRead(

@@ -10,9 +10,10 @@ extension Dispatcher {
         for index in 0..<fanOut.sentCount {
             tailNanoseconds = max(tailNanoseconds, fanOut.links[index].tailLatency.nanoseconds)
         }
-        // Add a millisecond, so that the timer does not fire while replies arrive at full speed.
+        // Add a millisecond of slack, so that the hedge timer does not fire while replies are
+        // prompt.
         let hedgeAt = Instant(nanoseconds: now.nanoseconds + tailNanoseconds + 1_000_000)
-        // No hedge is scheduled if the owner timeout would fire first.
+        // Do not hedge if the wait for the replicas' replies would time out first.
         guard hedgeAt < fanOut.ownerDeadline else { return }
         fanOut.hedgeAt = hedgeAt
         nextHedge = min(nextHedge, hedgeAt)

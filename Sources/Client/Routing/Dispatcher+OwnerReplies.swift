@@ -63,7 +63,7 @@ extension Dispatcher {
         recordWriteReply(reply, of: fanOut, at: index)
     }
 
-    /// Passes an owner's read reply to the fan-out's coordinator.
+    /// Passes a replica's read reply to the state machine that counts the read's quorum.
     ///
     /// - Parameter reply: Builds the reply, given whether the value was requested. Returns nil if
     ///   the node does not own the key.
@@ -133,8 +133,8 @@ extension Dispatcher {
         }
         // Wait for the remaining replies, which show whether a failed write may have been applied.
         guard !fanOut.hasPendingReplies else { return }
-        // The coordinator may still be waiting for owners that are recovering or have promised the
-        // key to an atomic command. Retrying those is left to a node.
+        // All replicas have replied, but the write may still lack a quorum if some are recovering
+        // or have promised the key to a Paxos ballot. Retrying those replicas is left to a node.
         if fanOut.isAcknowledged { reportMissedWrite(fanOut) } else { fallBack(fanOut) }
     }
 
@@ -165,8 +165,8 @@ extension Dispatcher {
         }
     }
 
-    /// Handles the expiry of the owner timeout. A read tries one more owner if it can; otherwise
-    /// the call falls back to a coordinating owner.
+    /// Handles replicas that did not reply in time. A read tries one more replica if it can;
+    /// otherwise the call is retried with a node as its coordinator.
     func handleOwnerTimeout(of fanOut: FanOutRequest) {
         fanOut.markUnresponsive()
         fanOut.ownerDeadline = now + configuration.ownerTimeout

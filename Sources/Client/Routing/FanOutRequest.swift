@@ -11,7 +11,7 @@ final class FanOutRequest {
     let id: UInt64
     let call: PendingCall
     let key: Key
-    /// The links to the owners, in the coordinator's order.
+    /// The connections to the key's owners, in the order in which they are contacted.
     let links: [NodeLink]
     /// Exactly one of `read` and `write` is set.
     @safe @exclusivity(unchecked) var read: ReadCoordinator?
@@ -20,7 +20,7 @@ final class FanOutRequest {
     @safe @exclusivity(unchecked) private var pendingMask: UInt64 = 0
     /// One bit per index of `links`, set if the value was requested from that owner.
     @safe @exclusivity(unchecked) private var valueMask: UInt64 = 0
-    /// The start time of a read, used for latency samples; nil after a hedge or an owner timeout.
+    /// When the read started, for latency samples; nil once it was hedged or a replica timed out.
     @safe @exclusivity(unchecked) var startedAt: Instant?
     /// The time at which a read is hedged to one more owner (rule R3).
     @safe @exclusivity(unchecked) var hedgeAt = Instant.distantFuture
@@ -29,7 +29,8 @@ final class FanOutRequest {
     /// True once a write has reached its consistency level. Other owners' replies may still be
     /// pending.
     @safe @exclusivity(unchecked) var isAcknowledged = false
-    /// The write may get a new version, because no read at QUORUM can ever find the current one.
+    /// True if a retry may give the write a new version, because no QUORUM read can ever find the
+    /// current one.
     var mayUseNewVersion = false
     /// The number of owners contacted so far, which form a prefix of `links`.
     @safe @exclusivity(unchecked) private(set) var sentCount = 0

@@ -16,7 +16,8 @@ final class OwnerGroup {
     /// if two share a link because one has moved to the address that the topology lists for the
     /// other.
     let supportsFanOut: Bool
-    /// Every rotation of the owners, sorted by member index.
+    /// The owners sorted by member index, in every rotation, so that reads can start at any of
+    /// them.
     private let rotations: [OrderedOwners]
 
     init(_ indexes: ArraySlice<UInt16>, among members: [NodeLink]) {
@@ -28,9 +29,9 @@ final class OwnerGroup {
         rotations = sorted.indices.map { OrderedOwners(Array(sorted[$0...] + sorted[..<$0])) }
     }
 
-    /// Returns a rotation that is the same for all partitions with these owners, and changes every
-    /// 256 fan-outs. Concurrent reads then share batch frames, while the load is still spread over
-    /// all owners.
+    /// Returns the order in which the read with this ID contacts the owners. It is the same for all
+    /// partitions with these owners and rotates every 256 requests, so concurrent reads share batch
+    /// frames while the load is still spread over all owners.
     func order(for id: UInt64) -> OrderedOwners { rotations[Int(id / 256) % rotations.count] }
 }
 

@@ -34,10 +34,10 @@ final class PendingCall: @unchecked Sendable {
         case done(Reply)
     }
 
-    /// The request to send. A write is pinned to the version of an attempt that may have been
-    /// applied (rule W4), and unpinned if that attempt turns out to have had no effect.
+    /// The request to send. A retried write reuses the version of an attempt that may have been
+    /// applied (rule W4), until that attempt turns out to have had no effect.
     private(set) var request: Request
-    /// True if the client, rather than the application, pinned the write to an earlier attempt.
+    /// True if the client, not the application, made the write reuse an earlier attempt's version.
     private var isAutomaticRetry = false
     let target: Target
     let timeout: Duration
@@ -55,7 +55,7 @@ final class PendingCall: @unchecked Sendable {
     var tried: [Address] = []
     /// The connection failures of the tried nodes that could not be reached.
     var connectionFailures: [Failure] = []
-    /// Whether the client may still coordinate this call itself, as a fan-out.
+    /// Whether the client may still send this call directly to the replicas and count the quorum.
     var mayFanOut = true
     /// The timestamp of an earlier attempt that an owner may have stored. The next attempt must use
     /// a higher one.
@@ -137,8 +137,8 @@ extension PendingCall {
         isAutomaticRetry = true
     }
 
-    /// Undoes `pinVersion` once the pinned attempt is known to have had no effect. Returns true if
-    /// the call is a new write again.
+    /// Stops a retried write from reusing the version of an earlier attempt, once that attempt is
+    /// known to have had no effect. Returns true if the call is a new write again.
     func unpinVersion() -> Bool {
         guard isAutomaticRetry,
             case .set(let key, let value, let type, let expiration, let level, _) = request

@@ -5,7 +5,8 @@ protocol ChunkPosition: Comparable, Hashable, Sendable {
     init(_ element: CollectionElement)
     /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
     init(encoded: ArraySlice<UInt8>)
-    /// The position as stored in the root record. It contains no line feed.
+    /// The position as stored in the root record (the record under the collection's own key, which
+    /// lists its chunks). It contains no line feed.
     var encoded: [UInt8] { get }
 }
 
@@ -67,7 +68,8 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
     }
 
     private(set) var chunks: [Chunk] = []
-    /// The text of the root record.
+    /// The text of the root record: the record under the collection's own key, which lists its
+    /// chunks.
     private var record: [UInt8] = []
 
     init() {}
@@ -102,8 +104,8 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
         return Array(record[(chunk.line.lowerBound + 1)...].prefix { $0 != Self.tab })
     }
 
-    /// Returns the lowest position that a chunk covers. Only the first chunk can hold elements
-    /// below it.
+    /// Returns the lowest position (the sort key of an element) that a chunk covers. Only the first
+    /// chunk can hold elements below its lower bound.
     func lowerBound(_ index: Int) -> Position {
         let chunk = chunks[index]
         if let new = chunk.new { return new.first }
@@ -171,7 +173,7 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
         var first = min(new.first, elements.first?.position ?? new.first)
         var last: Position?
         for (position, element) in elements {
-            // Elements with the same position must stay in the same chunk.
+            // Elements with the same position (sort key) must stay in the same chunk.
             if text.count >= size, position != last {
                 chunks.append(Self.chunk(text, from: first))
                 (text, first) = ([], position)
@@ -193,8 +195,8 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
     // MARK: Encoding
 
     private static var tab: UInt8 { CollectionText.tab }
-    /// Exclusive upper bound on a chunk's element count and size. A root record that exceeds it is
-    /// corrupt.
+    /// Exclusive upper bound on a chunk's element count and size in bytes. A stored chunk index
+    /// with a number that large is corrupt.
     private static var maxChunkSize: Int { 1 << 40 }
 
     /// Appends one line per chunk to `text`.
@@ -212,15 +214,16 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
         }
     }
 
-    /// Parses `count` chunk lines of a root record from offset `start`, or all remaining lines by
-    /// default.
+    /// Parses `count` lines of a stored chunk index, one per chunk, from offset `start` in
+    /// `record`. By default it parses all remaining lines.
     ///
     /// - Returns: nil if a line is malformed or missing.
     init?(_ record: [UInt8], from start: inout Int, count: Int = .max) {
         self.record = record
         while start < record.count, chunks.count < count {
             let lowerBound = start
-            // The number of fields read so far, and the values of the two numeric fields.
+            // The number of fields read so far from this chunk's line, and the chunk's element
+            // count and size.
             var (fields, elements, bytes) = (0, 0, 0)
             while fields < 4 {
                 guard start < record.count, record[start] == Self.tab else { return nil }

@@ -17,22 +17,25 @@ package struct ChunkedList: Sendable {
         let bytes: Int
     }
 
-    /// The lines of the first elements, stored in the root record.
+    /// The list's first elements, one per line. They are stored under the list's own key, not in a
+    /// chunk.
     var head: [UInt8]
-    /// The lines of the last elements, stored in the root record.
+    /// The list's last elements, one per line. They are stored under the list's own key, not in a
+    /// chunk.
     var tail: [UInt8]
     /// The chunk index, one line per chunk. It stays unparsed because most commands only copy it.
     private var index: [UInt8]
     private var chunkTotals: (elements: Int, bytes: Int)
 
-    /// The maximum number of bytes that one command can load. They must fit into one frame between
-    /// nodes.
+    /// The maximum number of bytes of chunks that one command can load. They must fit into one
+    /// network frame between nodes.
     static let maxLoadSize = 15 << 20
 
     private static let tab = CollectionText.tab
     private static let lineFeed = CollectionText.lineFeed
 
-    /// Parses a root record. Returns nil if it is malformed.
+    /// Parses the record under a chunked list's own key, which holds the chunk index and the
+    /// elements at both ends. Returns nil if it is malformed.
     package init?(_ text: [UInt8]) {
         guard let end = text.firstIndex(of: Self.lineFeed), end < 100,
             let sizes = Self.fields(of: text[...end])?.map({ Int64(decimal: $0) ?? -1 }),
@@ -101,7 +104,7 @@ package struct ChunkedList: Sendable {
         digits.reduce(0) { $0 &* 10 &+ Int($1 &- UInt8(ascii: "0")) }
     }
 
-    /// Returns the chunk next to the head or the tail.
+    /// Returns the list's first chunk if `atHead` is set, and otherwise its last chunk.
     func chunk(atHead: Bool) -> Chunk? {
         Self.chunk(index[line(atHead: atHead)].dropLast())
     }
@@ -115,8 +118,9 @@ package struct ChunkedList: Sendable {
 
     var names: [[UInt8]] { chunks.map(\.name) }
 
-    /// Returns the chunk names in the root record of a chunked collection of any type. A name is
-    /// the first field of each line that begins with a tab, except the first line.
+    /// Returns the chunk names listed in `text`, the record under the key of a chunked collection
+    /// of any type. A name is the first field of each line that begins with a tab, except the first
+    /// line.
     package static func names(in text: [UInt8]) -> [[UInt8]] {
         text.first == tab ? names(of: text, from: 0, to: text.count) : []
     }
@@ -134,9 +138,11 @@ package struct ChunkedList: Sendable {
         return names
     }
 
-    /// Returns the chunk names that occur in the `old` root record but not in the `new` one.
+    /// Returns the names of the chunks that the `old` version of a collection's record lists but
+    /// the `new` version does not.
     package static func names(in old: [UInt8], missingFrom new: [UInt8]) -> [[UInt8]] {
-        // Skip the common prefix and suffix, which cover almost all lines.
+        // Skip the bytes that the old and new records share at their start and end, which cover
+        // almost all lines.
         let (first, last) = unsafe (old.span.bytes, new.span.bytes)
         let commonLength = min(first.byteCount, last.byteCount)
         var (start, end) = (0, 0)
@@ -174,8 +180,9 @@ package struct ChunkedList: Sendable {
         return (Key(Array(chunk.bytes[..<position])), Array(chunk.bytes[(position + 1)...]))
     }
 
-    /// The maximum length of a chunk name, in bytes. Checking against it ensures that either all
-    /// names fit after a key or none does.
+    /// The maximum length of a chunk name, in bytes. A chunk's key is the collection's key plus the
+    /// name; reserving this length means that, for a given key, either every name fits or none
+    /// does.
     private static let maxNameLength = 32
 
     /// Returns a unique chunk name whose key is in the same partition as the collection, so that
@@ -187,8 +194,8 @@ package struct ChunkedList: Sendable {
         var name = Array(base.utf8) + Array(repeating: UInt8(ascii: "0"), count: 4)
         guard list.bytes.count + 1 + maxNameLength <= Key.maxLength else { return nil }
         var key = list.bytes + [separator] + name
-        // About one name in a thousand hashes to the partition, so candidates are generated in
-        // place without allocating.
+        // Only about one candidate name in a thousand hashes to the collection's partition, so
+        // candidates are generated in place without allocating.
         for salt in 0..<1 << 16 {
             var rest = salt
             for position in 1...4 {
@@ -204,7 +211,8 @@ package struct ChunkedList: Sendable {
         return nil
     }
 
-    /// Moves the chunk next to the head or the tail into the root record.
+    /// Moves the elements of the first or last chunk into `head` or `tail`, which are stored under
+    /// the list's own key.
     mutating func inlineChunk(atHead: Bool, _ text: [UInt8]) {
         guard let chunk = chunk(atHead: atHead) else { return }
         chunkTotals.elements -= chunk.elements
@@ -213,7 +221,8 @@ package struct ChunkedList: Sendable {
         if atHead { head += text } else { tail.insert(contentsOf: text, at: 0) }
     }
 
-    /// Drops up to `count` elements from the head or the tail in the root record.
+    /// Drops up to `count` elements from `head` or `tail`, the ends of the list that are stored
+    /// outside the chunks.
     ///
     /// - Returns: The number of elements that remain to be dropped.
     mutating func dropInline(_ count: Int, atHead: Bool) -> Int {
@@ -226,8 +235,8 @@ package struct ChunkedList: Sendable {
         return max(0, count - available)
     }
 
-    /// Drops elements at one end, first from the root record and then as entire chunks. Returns the
-    /// number that remain to be dropped from the next chunk.
+    /// Drops up to `count` elements at one end of the list: first those stored outside the chunks,
+    /// then entire chunks. Returns the number that remain to be dropped from the next chunk.
     mutating func dropChunks(_ count: Int, atHead: Bool) -> Int {
         var remaining = count
         while remaining > 0 {
@@ -240,7 +249,8 @@ package struct ChunkedList: Sendable {
         return remaining
     }
 
-    /// Continues dropping elements into the opposite end, once no chunks lie between head and tail.
+    /// Drops `count` more elements after one end of the list and all chunks have been dropped: from
+    /// the start of `tail` if `atHead` is set, otherwise from the end of `head`.
     mutating func dropFromOppositeEnd(_ count: Int, atHead: Bool) {
         if atHead {
             tail.removeSubrange(..<CollectionText.end(ofFirst: count, in: tail))
@@ -263,8 +273,8 @@ package struct ChunkedList: Sendable {
 
     // MARK: Chunking
 
-    /// The records to write for a chunked collection: the root record and the new chunks. The
-    /// chunks must be stored first.
+    /// The records to write for a chunked collection: the new chunks, which must be stored first,
+    /// and the root record that lists the chunks under the collection's own key.
     package struct ChunkedWrite {
         package let value: StoredValue
         package let chunks: [NewChunk]

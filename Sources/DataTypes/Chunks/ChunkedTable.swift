@@ -13,7 +13,8 @@ struct ChunkedTable: Hashable, Sendable {
     /// The chunks ordered by score. Empty unless the collection is a sorted set.
     var byScore = ChunkIndex<ScoredMember>()
 
-    /// Parses a root record. Returns nil if the value is not a valid chunked table.
+    /// Parses the list of chunks that is stored under the collection's key. Returns nil if the
+    /// value is not a valid chunked hash, set or sorted set.
     init?(of value: StoredValue) {
         guard value.contentType.isChunkedTable else { return nil }
         if case .table(let table)? = value.parsed {
@@ -65,7 +66,7 @@ struct ChunkedTable: Hashable, Sendable {
 
     // MARK: Chunking
 
-    /// Approximate size of a chunk's line in the root record, in bytes.
+    /// Approximate size of one chunk's line in the stored chunk index, in bytes.
     private static let indexLineSize = 48.0
 
     /// Returns the best chunk size for a collection of `bytes` bytes. An update writes one chunk
@@ -74,8 +75,8 @@ struct ChunkedTable: Hashable, Sendable {
         Int((Double(bytes) * indexLineSize).squareRoot())
     }
 
-    /// Returns the root record and new chunks to store for the value, or nil if it can be stored
-    /// unchanged.
+    /// Splits a large hash, set or sorted set into chunks. Returns the new chunks and the record
+    /// that lists them, or nil if the value can be stored unchanged.
     ///
     /// - Parameter size: The chunk size for lists, in bytes.
     static func splitIntoChunks(
@@ -100,8 +101,8 @@ struct ChunkedTable: Hashable, Sendable {
         // Chunking gains nothing if a single element makes up almost the entire collection.
         guard !isNew || table.byName.chunks.count > 1 else { return nil }
         var new = ChunkedList.ChunkBuilder(of: key, version)
-        // Grep searches only the score-ordered chunks of a sorted set, so the copy by name has its
-        // own content type.
+        // A sorted set is stored twice, in chunks by name and in chunks by score. The chunks by
+        // name get their own content type so that grep skips them.
         let type = table.type == .sortedSet ? ContentType.chunkByName : .chunk
         table.byName.name { new.add($0, type) }
         table.byScore.name { new.add($0, .chunk) }
@@ -139,8 +140,8 @@ struct ChunkedTable: Hashable, Sendable {
             text.insert(contentsOf: CollectionText.encode([member.element]), at: position)
             byScore.set(index, to: text)
         }
-        // When a chunk becomes empty, the previous chunk takes over its range, and that chunk may
-        // not be loaded.
+        // Removing a member can empty its chunk, whose range then passes to the previous chunk.
+        // That chunk may not be loaded, so stop as soon as one is missing.
         for member in removed where loadedChunks.missing.isEmpty {
             if after[member.member] == nil { set(member.member, to: [], &loadedChunks) }
             let index = byScore.index(of: member)

@@ -9,7 +9,7 @@ extension AtomicCommand {
     private static let setCommandNames = names(of: setCommands)
     private static let sortedSetCommandNames = names(of: sortedSetCommands)
 
-    /// Returns the names of the commands plus DUMP, which also reads the elements.
+    /// Returns the names of the given commands plus DUMP, which also needs a collection's elements.
     private static func names(of commands: [CommandDefinition]) -> Set<String> {
         Set(commands.map(\.name) + ["dump"])
     }

@@ -1,11 +1,12 @@
 package import GrepvineDistCore
 
 /// The text of a chunked collection as a sequence of parts, for reading it page by page. A part is
-/// either bytes of the root record or a chunk.
+/// either a chunk or bytes stored under the collection's own key.
 package struct CollectionLayout {
     private enum Part {
         case inline([UInt8])
-        /// The first `droppedLines` lines are entries that were trimmed from a stream.
+        /// One chunk. Its first `droppedLines` lines are skipped, because they are entries that
+        /// were trimmed from a stream.
         case chunk(name: [UInt8], size: Int, droppedLines: Int)
 
         var size: Int {
@@ -18,7 +19,8 @@ package struct CollectionLayout {
 
     private let parts: [Part]
 
-    /// Returns nil if the value is not a valid root record.
+    /// Creates the layout from `root`, the record under a chunked collection's own key. Returns nil
+    /// if that record is invalid.
     package init?(_ root: CollectionRead.Root) {
         let value = StoredValue(root.bytes, root.contentType)
         if let list = ChunkedList(of: value) {
@@ -47,8 +49,8 @@ package struct CollectionLayout {
         }
     }
 
-    /// Returns the parts starting at `cursor` that fit into `maxBytes`, but at least `minCount`
-    /// parts.
+    /// Returns which parts of the collection (chunks or inline bytes) form the page that starts at
+    /// `cursor`: as many as fit into `maxBytes`, but at least `minCount`.
     package func range(from cursor: Int, maxBytes: Int, minCount: Int) -> Range<Int> {
         let start = min(cursor, parts.count)
         var (end, remaining) = (start, maxBytes)
@@ -63,8 +65,8 @@ package struct CollectionLayout {
         parts[range].compactMap { if case .chunk(let name, _, _) = $0 { name } else { nil } }
     }
 
-    /// Concatenates a range of parts into a page. Returns nil if a chunk is missing or its size
-    /// differs from the size in the root record.
+    /// Concatenates a range of the collection's parts (chunks or inline bytes) into a page. Returns
+    /// nil if a chunk is missing or its size differs from the size in the chunk index.
     package func page(_ range: Range<Int>, chunk: ([UInt8]) -> [UInt8]?) -> CollectionPage? {
         var bytes: [UInt8] = []
         for part in parts[range] {

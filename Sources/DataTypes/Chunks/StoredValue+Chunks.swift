@@ -51,8 +51,8 @@ extension StoredValue {
         return contentType.isChunked ? ChunkedList.names(in: bytes) : []
     }
 
-    /// Returns the value that represents a modified chunked table. A table with only one chunk left
-    /// becomes an unchunked collection, and an empty table becomes nil.
+    /// Returns the value that represents a modified chunked hash, set or sorted set. With only one
+    /// chunk left it becomes an unchunked collection, and with none it becomes nil.
     func updated(_ table: ChunkedTable, _ loadedChunks: inout LoadedChunks) -> StoredValue? {
         let chunkCount =
             table.type == .sortedSet ? table.byScore.chunks.count : table.byName.chunks.count

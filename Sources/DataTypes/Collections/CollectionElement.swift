@@ -219,7 +219,8 @@ extension AtomicCommand {
         return .pairs(picked.flatMap { [.bytes(elements[$0].name), value(elements[$0])] })
     }
 
-    /// The maximum number of elements returned for a negative count, which allows repeats.
+    /// The maximum number of random elements that a command such as HRANDFIELD returns for a
+    /// negative count, which allows repeats.
     private static let maxRandomCount = 1 << 20
 
     static func randomCount(_ arguments: CommandArguments) throws(CommandFailure) -> Int {

@@ -6,8 +6,8 @@ struct EditedCollection: Hashable, Sendable {
         let line: Range<Int>?
         /// The current element, or nil if it is deleted.
         var element: CollectionElement?
-        /// The order in which new elements are appended, unless the collection is sorted by score.
-        /// Nil for an element that keeps its position.
+        /// This element's rank among the newly appended elements; unused if the collection is
+        /// sorted by score. Nil for an element that keeps its position.
         var insertionOrder: Int?
     }
 

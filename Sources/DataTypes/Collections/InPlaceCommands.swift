@@ -4,8 +4,8 @@ import GrepvineDistCore
 /// affected lines. Decoding and re-encoding the entire collection takes about a thousand times as
 /// long.
 extension AtomicCommand {
-    /// Applies the command directly to the collection's text. Returns nil if the command needs the
-    /// general path; it has then had no effect.
+    /// Applies the command directly to the collection's text. Returns nil, with no effect, if the
+    /// command needs the entire collection to be decoded.
     func apply(toLinesOf value: inout StoredValue?, _ context: Context) -> CommandReply? {
         guard let type = value?.contentType else { return createCollection(&value, context) }
         guard type.isCollection else { return nil }
@@ -23,15 +23,16 @@ extension AtomicCommand {
         return apply(to: line, of: text, in: &value, context)
     }
 
-    /// Applies the command to an `EditedCollection`, as one of a batch. Returns nil if that is not
-    /// possible.
+    /// Applies one command of a batch to an `EditedCollection`, which records changed elements
+    /// without rewriting the collection's text. Returns nil if that is not possible.
     private func edit(
         _ value: inout StoredValue?, _ type: ContentType, _ context: Context
     ) -> CommandReply? {
         let perElementCommands =
             singleElement(of: type).map { [(name: $0, operation: self)] }
             ?? perElementCommands(of: type)
-        // Allow for escaping and for the decimal form of scores.
+        // An upper bound on the bytes that the command can add, allowing for escaping and for the
+        // decimal form of scores.
         let maxGrowth = 2 * size + 64 * arguments.count
         guard !perElementCommands.isEmpty,
             value?.staysEdited(adding: maxGrowth, within: context.maxValueSize) == true
@@ -89,7 +90,7 @@ extension AtomicCommand {
     }
 
     /// Creates a collection from its first element and stores it as text, so that later commands
-    /// can use the fast path.
+    /// can edit its lines without decoding it.
     private func createCollection(_ value: inout StoredValue?, _ context: Context) -> CommandReply?
     {
         let isFirst =

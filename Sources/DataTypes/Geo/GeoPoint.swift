@@ -109,7 +109,7 @@ struct GeoSearch {
     var member: [UInt8]?
     var centre: GeoPoint?
     var shape: Shape?
-    /// The unit of distances in the reply, in metres.
+    /// The length in metres of the unit in which the reply gives distances, such as 1,000 for `km`.
     var unit = 1.0
     /// True for nearest first, false for farthest first, nil if no order was requested.
     var isAscending: Bool?

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
-/// Translates key names in commands and replies between a database's names and the stored, prefixed
-/// keys.
+/// Translates keys in commands and replies between the names that clients use in a numbered
+/// database (SELECT) and the stored keys, which carry a database prefix.
 extension Database {
     /// Returns the stored key with the same name in another database, or nil if that database does
     /// not exist.

@@ -21,7 +21,8 @@ package struct KeySpec: Hashable, Sendable {
             from: first, through: last < 0 ? count + last : min(last, count - 1), by: step)
     }
 
-    /// Returns the positions of all keys, both fixed and movable.
+    /// Returns the argument positions of all keys: those at fixed positions and those whose
+    /// positions depend on other arguments.
     package func all(in count: Int, _ argument: (Int) -> [UInt8]) -> [Int] {
         Array(fixed(in: count)) + movable.positions(in: count, argument)
     }

@@ -110,7 +110,8 @@ extension AtomicCommand {
                 list.inlineChunk(atHead: atHead, text)
             }
             remaining = list.dropInline(remaining, atHead: atHead)
-            // No chunks remain, so the rest is dropped from the opposite end.
+            // No chunks remain, so the remaining elements to drop are among those stored inline for
+            // the list's other end.
             if remaining > 0 { list.dropFromOppositeEnd(remaining, atHead: atHead) }
         }
         if list.hasChunks {

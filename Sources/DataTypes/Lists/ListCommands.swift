@@ -111,7 +111,7 @@ extension AtomicCommand {
     }
 
     /// The fast path for RPUSH and LPUSH on a list that is already parsed. Returns the new length,
-    /// or nil if the command needs the general path.
+    /// or nil if the command must run through its regular handler.
     func push(to value: inout StoredValue?, _ context: Context) -> Int? {
         guard arguments.count > 1, value != nil, let last = arguments[0].last,
             last == UInt8(ascii: "h"), ["rpush", "lpush"].contains(name)

@@ -6,7 +6,8 @@ import GrepvineDistCore
 ///
 /// The format was derived from the files that Redis and Valkey write.
 struct RedisDump {
-    /// The RDB type codes. All of them can be decoded; only the plain encodings are written.
+    /// The RDB type codes. All of them can be decoded, but compact encodings such as ziplist and
+    /// listpack are never written.
     private enum ObjectType: UInt8 {
         case string = 0
         case list = 1
@@ -25,8 +26,8 @@ struct RedisDump {
         case hashWithExpiries = 22
     }
 
-    /// The RDB version that is written. It has all the plain encodings, and every later version
-    /// reads them.
+    /// The RDB version written into DUMP payloads. It has every encoding that is written here, and
+    /// all later versions read them.
     private static let version: UInt16 = 9
 
     private var reader: ByteReader

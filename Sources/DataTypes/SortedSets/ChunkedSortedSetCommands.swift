@@ -159,7 +159,8 @@ extension AtomicCommand {
             return .integer(fullyCovered.reduce(number) { $0 + Int64(all[$1].elements) })
         }
         if let maxCount = limitEnd {
-            // The first chunk is not counted, because it may have no member in the range.
+            // Count members until there are enough for LIMIT. The first chunk visited is not
+            // counted, because it may have no member in the score range.
             var found = 0
             let order = isReversed ? Array(chunks.reversed()) : Array(chunks)
             let needed = order.prefix { index in
@@ -194,7 +195,8 @@ extension AtomicCommand {
 }
 
 extension RangeBound<Double> {
-    /// Returns whether a score is on the inner side of this bound.
+    /// Returns whether a score satisfies this bound of a range. `isInside` is `<` for a lower bound
+    /// and `>` for an upper bound.
     fileprivate func admits(_ score: Double, _ isInside: (Double, Double) -> Bool) -> Bool {
         isInside(value, score) || isInclusive && value == score
     }

@@ -75,7 +75,8 @@ extension AtomicCommand {
         return start..<end
     }
 
-    /// Narrows `lines` to the members that LIMIT can skip or return.
+    /// Narrows `lines` to the first offset + count members of the command's LIMIT option, or to the
+    /// last ones if `isReversed` is set.
     private func limited(
         _ lines: Range<Int>, of text: [UInt8], isReversed: Bool
     ) -> Range<Int> {
@@ -103,7 +104,8 @@ extension AtomicCommand {
         guard text.count + added <= context.maxValueSize else { return nil }
         var tally = ScoreUpdate.Tally()
         for pair in change.pairs {
-            // Only an increment can fail. It has a single pair, so nothing has been modified yet.
+            // Returning nil here leaves no partial update: only an increment can fail, and an
+            // increment has just one score-member pair.
             guard let lines = value?.lines,
                 let old = findMember(of: pair.member, in: lines),
                 let new = try? change.score(of: pair, after: old.score, &tally)

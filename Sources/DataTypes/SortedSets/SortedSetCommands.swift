@@ -217,7 +217,8 @@ extension AtomicCommand {
             if position < set.count, set[position].member == name {
                 set.remove(at: position)
             } else {
-                // The stored text was not written by these commands and is out of order.
+                // Binary search missed the member, so the stored set is out of order (the sorted
+                // set commands did not write it). Fall back to a linear search.
                 set.removeAll { $0.member == name }
             }
         }

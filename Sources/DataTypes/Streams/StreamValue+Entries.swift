@@ -1,8 +1,8 @@
 import GrepvineDistCore
 
 /// Access to the entries of a stream. The older entries are in chunks, if there are any, and the
-/// newest are in the root record. A method that needs a chunk that is not loaded throws a
-/// `CommandFailure` with `missingChunks`, and the command is retried after loading it.
+/// newest are stored under the stream's own key. A method that needs a chunk that is not loaded
+/// throws a `CommandFailure` with `missingChunks`, and the command is retried after loading it.
 extension StreamValue {
     /// The loaded chunks by name. Chunks are immutable, so the cache is ignored when streams are
     /// compared or hashed.
@@ -18,17 +18,19 @@ extension StreamValue {
 
     var count: Int { CollectionText.count(lines) + chunkIndex.elements - trimmedInFirstChunk }
 
-    /// The part index of the root record's entries. The parts of a stream are its chunks followed
-    /// by the root record.
+    /// The index of the stream's last part. A stream's parts are its chunks, followed by the newest
+    /// entries, which are stored under the stream's own key.
     private var lastPart: Int { chunkIndex.chunks.count }
 
-    /// Returns the number of entries in a part.
+    /// Returns the number of entries in one part of the stream: a chunk or, for `lastPart`, the
+    /// newest entries that are in no chunk.
     private func size(of part: Int) -> Int {
         guard part < lastPart else { return CollectionText.count(lines) }
         return chunkIndex.chunks[part].elements - (part == 0 ? trimmedInFirstChunk : 0)
     }
 
-    /// Returns the part whose range covers the ID.
+    /// Returns the index of the chunk whose range covers the ID, or `lastPart` if the ID belongs
+    /// with the newest entries, which are in no chunk.
     private func part(of id: StreamID) -> Int {
         let isInline = !lines.isEmpty && Self.id(ofLine: lines[...]) <= id
         return isInline || chunkIndex.chunks.isEmpty ? lastPart : chunkIndex.index(of: id)
@@ -119,8 +121,9 @@ extension StreamValue {
         guard first <= last, limit > 0 else { return [] }
         let parts = part(of: first)...part(of: last)
         var loadedChunks = LoadedChunks(loadedChunks.known)
-        // To decide how many chunks to request, count a missing chunk with its size in the index.
-        // The first chunk visited does not count, because it may have no entry in the range.
+        // `expected` estimates the entries in chunks that are not loaded, so that only enough
+        // chunks for `limit` are requested. The first chunk visited does not count, because it may
+        // have no entry in the range.
         var (found, expected, bytes) = ([Entry](), 0, 0)
         for part in reversed ? Array(parts.reversed()) : Array(parts)
         where found.count + expected < limit {
@@ -238,8 +241,8 @@ extension StreamValue {
         trimmedInFirstChunk = 0
     }
 
-    /// Returns the root record and new chunks to store for a large stream, or nil if it can be
-    /// stored unchanged.
+    /// Moves the entries of a large stream into chunks. Returns the new chunks and the record that
+    /// lists them, or nil if the value can be stored unchanged.
     ///
     /// - Parameter size: The chunk size for lists, in bytes.
     static func splitIntoChunks(
@@ -249,8 +252,8 @@ extension StreamValue {
         stream.dropTrimmedEntries()
         let isUnchunked = stream.chunkIndex.chunks.isEmpty
         let bytes = stream.chunkIndex.bytes + stream.lines.count
-        // Each XADD rewrites the chunk index and the inline entries, so the chunk size balances the
-        // two.
+        // Each XADD rewrites the chunk index and the entries not yet moved to a chunk. Larger
+        // chunks shrink the former but grow the latter, so the chunk size balances the two.
         let targetSize = max(size / 4, ChunkedTable.targetChunkSize(of: bytes))
         if stream.lines.count > (isUnchunked ? size * 5 / 2 : targetSize * 5 / 4) {
             let start = CollectionText.start(ofAtLeast: targetSize / 4, in: stream.lines)

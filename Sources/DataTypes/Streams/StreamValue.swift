@@ -115,7 +115,8 @@ struct StreamValue: Hashable, Sendable {
         var pending: [PendingEntry] = []
     }
 
-    /// The lines of the entries stored in the root record, in ID order.
+    /// The entries stored under the stream's own key rather than in chunks, one per line in ID
+    /// order.
     var lines: [UInt8] = []
     /// The chunks that hold the entries older than those in `lines`.
     var chunkIndex = ChunkIndex<StreamID>()
@@ -164,8 +165,8 @@ struct StreamValue: Hashable, Sendable {
         lastID = max(lastID, lastInlineID ?? lastID)
     }
 
-    /// Parses the header and the chunk index of a chunked stream's root record. Returns false if
-    /// they are malformed.
+    /// Parses the header line and the chunk index at the start of a chunked stream's record.
+    /// Returns false if they are malformed.
     private mutating func parseChunkIndex(_ text: [UInt8], _ start: inout Int) -> Bool {
         let end = CollectionText.end(ofFirst: 1, in: text)
         let columns = text[..<end].dropLast().split(separator: CollectionText.tab)
@@ -207,7 +208,7 @@ struct StreamValue: Hashable, Sendable {
         value?.loadedChunks = loadedChunks
     }
 
-    /// The ID of the newest entry in the root record, or nil if it holds no entries.
+    /// The ID of the newest entry that is not in a chunk, or nil if there is no such entry.
     private var lastInlineID: StreamID? {
         lines.isEmpty ? nil : Entry(lines[CollectionText.start(ofLast: 1, in: lines)...]).id
     }

@@ -14,7 +14,8 @@ package struct Transaction: Hashable, Sendable {
     /// The versions that the WATCHed keys must still have, `.zero` for no value. On a mismatch the
     /// transaction does not run.
     package var watched: [Key: Version] = [:]
-    /// The keys that match each pattern that the transaction has listed so far.
+    /// For each key pattern that the transaction has looked up so far, as with KEYS or SCAN, the
+    /// keys that match it.
     package var keysByPattern: [[UInt8]: [Key]] = [:]
     /// How long a blocking command such as BLPOP is retried while its reply is null. Nil runs it
     /// once.

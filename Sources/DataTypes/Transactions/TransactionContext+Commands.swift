@@ -59,8 +59,8 @@ extension TransactionContext {
         + geoCommands + hyperLogLogCommands + stringCommands + sortingCommands + bitmapCommands
         + objectCommands
 
-    /// The commands that need this implementation only inside a transaction or script. Sent on
-    /// their own, they take a different path.
+    /// The versions of commands such as DEL that are used only inside a transaction or script. Sent
+    /// on their own, these commands do not run as a transaction.
     private static let transactionOnlyCommands: [MultiKeyCommand] = [
         perKeyCommand("del"), perKeyCommand("unlink"), perKeyCommand("exists", write: false),
         perKeyCommand("touch", as: "exists", write: false),

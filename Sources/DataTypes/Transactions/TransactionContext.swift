@@ -155,8 +155,8 @@ package struct TransactionContext: Sendable {
         replace(Key(key), by: value)
     }
 
-    /// Replaces a value. Loaded chunks that it no longer references are deleted in the same
-    /// transaction; other orphan chunks are collected later.
+    /// Replaces a key's value. Loaded chunks of the old value that the new one does not reference
+    /// are deleted in the same transaction; those not loaded are garbage-collected later.
     private mutating func replace(_ key: Key, by value: StoredValue?) {
         if values.count > 1, let old = values[key] ?? nil, old.contentType.isChunked {
             let remaining = Set(value?.chunkNames ?? [])
@@ -171,7 +171,8 @@ package struct TransactionContext: Sendable {
     /// Returns the contents of the collection's loaded chunks, by name.
     private func loadedChunks(of value: StoredValue?, _ key: Key) -> [[UInt8]: [UInt8]] {
         var loadedChunks: [[UInt8]: [UInt8]] = [:]
-        // If the collection is the only loaded key, none of its chunks is loaded.
+        // Chunks are loaded as keys of their own, so if the collection is the only loaded key, none
+        // of its chunks is loaded.
         guard values.count > 1 else { return loadedChunks }
         for name in value?.chunkNames ?? [] {
             guard let chunk = values[ChunkedList.chunkKey(of: name, in: key)] else { continue }

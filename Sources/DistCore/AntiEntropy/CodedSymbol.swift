@@ -37,8 +37,8 @@ package struct CodedSymbol: Hashable, Sendable {
             truncatingIfNeeded: FastHash.fold(entry ^ 0xe703_7ed1_a0b4_28db, 0x8ebc_6af0_9c88_c6e3))
     }
 
-    /// The expected count of symbol `index` for a set of `entries` elements. Only the small
-    /// deviation from it is sent.
+    /// The expected number of entries that map to symbol `index`, in a set of `entries` elements.
+    /// Only the actual count's small deviation from it is sent.
     static func expectedCount(_ index: Int, of entries: Int) -> Int64 {
         Int64(2 * entries / (2 + index))
     }

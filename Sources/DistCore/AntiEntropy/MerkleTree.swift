@@ -10,7 +10,7 @@ package struct MerkleTree: Sendable {
 
     /// The partitions that both replicas own, in ascending order.
     package let partitions: [Partition]
-    /// One hash per partition; 0 for a partition that is not shared.
+    /// One hash per partition; 0 for a partition that the two replicas do not both own.
     private var leaves = [UInt64](repeating: 0, count: Partition.count)
 
     /// - Parameter partitions: the partitions that both replicas own, in ascending order.
@@ -33,7 +33,7 @@ package struct MerkleTree: Sendable {
         }
     }
 
-    /// The partition's hash; 0 if the partition is not shared.
+    /// The partition's hash; 0 unless both of the replicas being compared own the partition.
     package func leaf(_ partition: Partition) -> UInt64 { leaves[Int(partition.number)] }
 
     /// Whether the two replicas share no partition.
@@ -48,7 +48,7 @@ package struct MerkleTree: Sendable {
     ) -> UInt64 {
         let low = FastHash.fold(digest.low ^ salt, seed ^ UInt64(partition.number))
         let high = FastHash.fold(digest.high ^ seed, salt &+ digest.count)
-        // Set the low bit, because 0 marks a partition that is not shared.
+        // Set the low bit, because hash 0 marks a partition that the replicas do not both own.
         return FastHash.fold(low ^ seed, high ^ salt) | 1
     }
 }

@@ -2,7 +2,7 @@
 /// symbols, or as a full list if that is smaller (rule A2).
 package enum ReconciliationPlan: Hashable, Sendable {
     case list
-    /// Send coded symbols until this many have been sent in total.
+    /// Send coded symbols (cells of an invertible Bloom lookup table) up to this total.
     case symbols(Int)
 
     /// Sets with fewer entries are sent as a list, which is small and needs only one round trip.
@@ -12,16 +12,18 @@ package enum ReconciliationPlan: Hashable, Sendable {
     private static let symbolBytes = 13
     private static let minSymbols = 8
 
-    /// Chooses what to send after `sent` symbols were not enough to decode. `ours` and `theirs` are
-    /// the entry counts of the two replicas, whose difference is a lower bound on the set
-    /// difference. `expected` is an estimate of the set difference, which saves round trips.
+    /// Chooses between more coded symbols and the full list of entries, after `sent` symbols were
+    /// not enough to decode the difference between two replicas. `ours` and `theirs` are their
+    /// entry counts, which give a lower bound on that difference. `expected` is an estimate of it,
+    /// which saves round trips.
     package static func next(
         ours: Int, theirs: Int, sent: Int, expected: Int = 0
     ) -> ReconciliationPlan {
         guard ours >= minEntriesForSketch else { return .list }
-        // Cap the estimate, so that it alone never forces the full list.
+        // Cap the estimated difference, so that it alone never forces sending every entry as a
+        // list.
         let minDifference = max(abs(ours - theirs), min(expected, ours / 4))
-        // Growing by a third per round trip sends about 10 % too many symbols on average.
+        // Sending a third more coded symbols per round trip overshoots by about 10 % on average.
         let wanted = max(
             minSymbols, sent + max(minSymbols / 2, sent / 3), minDifference + minDifference * 2 / 5)
         return wanted * symbolBytes >= ours * entryBytes ? .list : .symbols(wanted)

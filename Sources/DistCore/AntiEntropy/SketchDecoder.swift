@@ -1,5 +1,5 @@
-/// Peeling decoder for a rateless IBLT: recovers the symmetric difference between the local set and
-/// a peer's set from the peer's coded symbols.
+/// Decoder for a rateless invertible Bloom lookup table (IBLT): recovers the symmetric difference
+/// between the local set and a peer's set from the peer's coded symbols (table cells).
 package struct SketchDecoder: Sendable {
     private var own: SketchEncoder
     /// The peer's symbols minus the local symbols and the entries decoded so far.

@@ -4,10 +4,10 @@
 package struct CommitRecord: Hashable, Sendable {
     /// Identifies one attempt of a transaction, and determines the key of its commit record.
     package struct ID: Hashable, Sendable {
-        /// The partition of one of the transaction's keys, so that the same owners store both.
+        /// The partition that stores the commit record: that of one of the transaction's keys.
         package let partition: Partition
         /// Distinguishes the concurrent transactions of one node. Later transactions reuse the
-        /// index, and so the key.
+        /// index, and with it the key under which the commit record is stored.
         package let index: UInt32
         /// The first ballot of the attempt, which is unique to it.
         package let ballot: Version
@@ -23,7 +23,7 @@ package struct CommitRecord: Hashable, Sendable {
             return Key(Array("\(name)\(ballot.origin.hexadecimal)-\(index)".utf8))
         }
 
-        /// For each partition, the smallest number that maps to it as a hash tag.
+        /// For each partition, the smallest number n for which the hash tag `{n}` puts a key there.
         private static let hashTags: [Int] = {
             var hashTags = Array(repeating: -1, count: Partition.count)
             var (missing, number) = (Partition.count, 0)

@@ -13,15 +13,16 @@ package struct PaxosPromises: Sendable {
         let key: Key
         var ballot: Version
         let grantedAt: Instant
-        /// When the promise was granted or last reported as overdue.
+        /// When the promise was granted, or last reported by `overdue` as held for too long.
         var lastReported: Instant
-        /// The transaction that holds the promise as an intent. No higher ballot can preempt it
-        /// while the transaction's outcome is unknown.
+        /// The multi-key transaction that holds this promise, if any. No higher ballot can preempt
+        /// the promise while the transaction's outcome is unknown.
         var transaction: CommitRecord.ID?
         /// Lower ballots that held the promise earlier. Their proposers may still write if the
         /// current one does not, so the values that they read must be protected too.
         var preempted: [Version] = []
-        /// A write arrived that a preempted proposer has not read, so that proposer must not write.
+        /// True if a proposer that lost this promise to a higher ballot must no longer write,
+        /// because a write arrived that it has not read.
         var isInvalidated = false
 
         /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
@@ -74,7 +75,7 @@ package struct PaxosPromises: Sendable {
     }
 
     /// Handles a Paxos prepare by promising `ballot` for the key. Returns false if a higher ballot
-    /// is already promised, another transaction holds an intent on the key, or the table is full.
+    /// is already promised, another transaction holds the key's promise, or too many are open.
     package mutating func grant(
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID? = nil,
         now: Instant
@@ -108,8 +109,8 @@ package struct PaxosPromises: Sendable {
         recordHighest(ballot, of: hash)
     }
 
-    /// Turns the intents of a transaction that can no longer commit into ordinary promises, which
-    /// are overdue at once.
+    /// Detaches a transaction that can no longer commit from its promises. Higher ballots can then
+    /// preempt them, and `overdue` reports them for cleanup at once.
     package mutating func clearIntents(of transaction: CommitRecord.ID) {
         for index in table.values.indices where table.values[index].transaction == transaction {
             table.values[index].transaction = nil
@@ -117,8 +118,8 @@ package struct PaxosPromises: Sendable {
         }
     }
 
-    /// Whether a transaction took an intent in the partition between the two times and still holds
-    /// it. Such a transaction may have committed writes that the owners do not have yet.
+    /// Whether a transaction obtained a promise in the partition between the two times and still
+    /// holds it. Such a transaction may have committed writes that the owners do not have yet.
     package func hasUnresolvedTransaction(
         _ partition: Partition, after earliest: Instant, before latest: Instant
     ) -> Bool {
@@ -146,17 +147,18 @@ package struct PaxosPromises: Sendable {
         }
     }
 
-    /// Records that a proposer's read repair stored an older write here. If the version is below
-    /// the latest preempted ballot, that ballot's proposer has not read it and is invalidated.
+    /// Records that a proposer's read repair stored an older write on this replica. If its version
+    /// is below the ballot that last lost the key's promise, that ballot's proposer has not read
+    /// the write and must no longer write.
     package mutating func recordReadRepair(_ version: Version, of hash: KeyHash) {
         if let earlier = table[hash]?.preempted.last, version < earlier {
             table[hash]?.isInvalidated = true
         }
     }
 
-    /// Releases the promise of a proposer that will never write. The promise returns to the latest
-    /// preempted ballot, if any. If that ballot was invalidated, the promise becomes overdue
-    /// instead, so the key is soon rewritten with its current value.
+    /// Releases the promise of a proposer that will never write. The promise returns to the ballot
+    /// that it last preempted, if any. If that ballot's proposer has missed a write, the promise is
+    /// marked overdue instead, so an owner soon ends it by rewriting the key's current value.
     package mutating func release(_ ballot: Version, of hash: KeyHash) {
         guard let promise = table[hash] else { return }
         if promise.ballot != ballot {
@@ -172,8 +174,9 @@ package struct PaxosPromises: Sendable {
         }
     }
 
-    /// Preempts every promise for a flush, so that no proposer can write a result based on flushed
-    /// data. The promises become overdue, so each key is soon rewritten with its current state.
+    /// Preempts every promise when all keys are deleted (FLUSHALL), so that no proposer can write a
+    /// result based on deleted data. The promises are marked overdue, so an owner soon ends each by
+    /// rewriting the key's current state.
     package mutating func preemptAll() {
         for index in table.values.indices {
             table.values[index].ballot = table.values[index].ballot.successor(salt: 0)

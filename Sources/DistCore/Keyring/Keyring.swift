@@ -10,7 +10,7 @@ package struct Keyring: Hashable, Sendable {
 
     /// A totally ordered keyring version. Keyrings with equal versions have equal contents.
     package struct Version: Hashable, Comparable, Sendable {
-        /// Number of changes since the configured keys, which are number 0.
+        /// How often the keyring has changed; 0 for the keys from the configuration.
         package let number: UInt64
         /// Hash of the keyring's contents, which breaks ties between concurrent changes.
         package let tag: UInt64

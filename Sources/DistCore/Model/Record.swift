@@ -24,8 +24,8 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     /// One chunk of a collection that is too large for a single value (`ChunkedList`,
     /// `ChunkedTable`). Grep searches it, but its key is hidden from listings.
     package static let chunk = GrepvineContentType(rawValue: 13)
-    /// A chunk that indexes the members of a chunked sorted set by name. Grep finds those members
-    /// in the set's other chunks instead.
+    /// A chunk of a large sorted set's index by member name. Grep does not need it, because the
+    /// same members are in the set's other chunks.
     package static let chunkByName = GrepvineContentType(rawValue: 12)
     /// A transaction's `CommitRecord`. It is hidden from grep and from key listings.
     package static let commit = GrepvineContentType(rawValue: 15)
@@ -129,8 +129,8 @@ package enum RecordLayout {
     package static let isTombstone: UInt16 = 1 << 10
     /// Flag: the key is followed by an 8-byte expiry time in milliseconds since the Unix epoch.
     package static let expires: UInt16 = 1 << 11
-    /// Flag, used only in memory: the value was spilled to disk. The stub holds the header, key and
-    /// expiry time, followed by the location of the full record.
+    /// Flag, used only in memory: the value was moved to disk, and this record is a stub with only
+    /// the header, key and expiry time, followed by the location of the full record.
     package static let isStub: UInt16 = 1 << 12
 
     /// The encoded size of a record in bytes, including padding.
@@ -138,7 +138,7 @@ package enum RecordLayout {
         (headerSize + keyLength + (expires ? 8 : 0) + valueLength + 1 + 7) & ~7
     }
 
-    /// Builds the `flags` field of a full record (not a stub).
+    /// Builds the `flags` field of a full record (not the stub of a value moved to disk).
     package static func flags(_ partition: Partition, _ kind: RecordKind, expires: Bool) -> UInt16 {
         partition.number | (kind == .tombstone ? isTombstone : 0) | (expires ? Self.expires : 0)
     }
@@ -148,8 +148,8 @@ package enum RecordLayout {
         Partition(number: flags & partitionBits)
     }
 
-    /// Whether `flags` is valid for a full record: no unknown bits are set, and a tombstone has no
-    /// value.
+    /// Whether `flags` is valid for a record that was not spilled to disk: no unknown bits are set,
+    /// and a tombstone has no value.
     package static func areValidFlags(_ flags: UInt16, hasValue: Bool) -> Bool {
         flags & ~(partitionBits | isTombstone | expires) == 0
             && (flags & isTombstone == 0 || !hasValue)

@@ -29,8 +29,8 @@ enum Apportionment {
                 round(remaining, weight, open, participants, into: &shares)
                 break
             }
-            // Clamp the side with the larger total violation; those shares are certain to end at
-            // their bounds.
+            // Fix either the shares above their maximum or those below their minimum at that bound,
+            // whichever group is further out in total. That group is certain to end at its bounds.
             let excess = over.reduce(0) {
                 $0 + remaining * participants[$1].weight - participants[$1].maxShare * weight
             }

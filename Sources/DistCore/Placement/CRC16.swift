@@ -9,7 +9,7 @@ enum CRC16 {
     @inline(__always)
     static func checksum(_ bytes: RawSpan) -> (crc: UInt16, hasBrace: Bool) {
         let count = bytes.byteCount
-        // Leading zeroes do not change the CRC, so the partial word is processed first.
+        // Leading zeroes do not change the CRC, so the first 8-byte word may be partly filled.
         var (state, offset) = head(bytes)
         var braces = braces(state)
         while offset < count {
@@ -47,15 +47,15 @@ enum CRC16 {
         return (zeroed &- 0x0101_0101_0101_0101) & ~zeroed & 0x8080_8080_8080_8080
     }
 
-    /// Returns state·x⁶⁴, reduced modulo P to 64 bits. Bits that overflow in the shifts are reduced
-    /// again; `high` is the sum of all those reductions, with cancelling terms omitted.
+    /// Returns state·x⁶⁴, reduced modulo the CRC polynomial to 64 bits. Bits that overflow in the
+    /// shifts are reduced again; `high` is the sum of those reductions, without cancelling terms.
     @inline(__always)
     private static func timesX64(_ state: UInt64) -> UInt64 {
         let high = state ^ state &>> 16 ^ (state &>> 32 ^ state &>> 44) ^ state &>> 48
         return high ^ high &<< 20 ^ high &<< 48
     }
 
-    /// Returns state·x¹⁶ mod P, reducing first to 32 and then to 16 bits.
+    /// Returns state·x¹⁶ modulo the CRC polynomial, reducing first to 32 and then to 16 bits.
     @inline(__always)
     private static func reduced(_ state: UInt64) -> UInt16 {
         let top = UInt32(truncatingIfNeeded: state &>> 32)
@@ -64,7 +64,7 @@ enum CRC16 {
         return timesX16(timesX16(UInt16(word &>> 16)) ^ UInt16(truncatingIfNeeded: word))
     }
 
-    /// Returns state·x¹⁶ mod P for a 16-bit state.
+    /// Returns state·x¹⁶ modulo the CRC polynomial, for a 16-bit state.
     @inline(__always)
     private static func timesX16(_ state: UInt16) -> UInt16 {
         let wide = UInt32(state)

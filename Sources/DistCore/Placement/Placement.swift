@@ -27,9 +27,9 @@ enum Placement {
     }
 }
 
-/// The assignments of the previous owner table whose nodes are still eligible.
+/// The partition owners of the previous topology that may still own partitions in the new one.
 private struct RetainedOwners {
-    /// The node index, or `unassigned`, at each position.
+    /// The owners of each partition in turn, as node indexes; `unassigned` marks a vacancy.
     var table: [UInt16] = []
     /// Each partition's previous preferred owner; nil if that node is no longer eligible.
     var first: [UInt16?] = []

@@ -32,8 +32,9 @@ extension PlacementNodes {
         (0..<hosts).filter { host in all.contains { $0.host == host && $0.zone == zone } }
     }
 
-    /// Bounds a host's share: at most one replica per partition if there are enough hosts, and at
-    /// least one if there are few.
+    /// Returns a host's weight and the bounds on its replica count. With N owners per partition, it
+    /// holds at most one replica of each if there are N or more hosts, and at least one if N or
+    /// fewer.
     private func participant(ofHost host: Int, _ load: [Int]) -> Apportionment.Participant {
         let nodes = all.indices.filter { all[$0].host == host }
         return Apportionment.Participant(

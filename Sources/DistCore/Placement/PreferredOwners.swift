@@ -8,8 +8,8 @@ struct PreferredOwners {
 
     private static let unassigned = UInt16.max
 
-    /// `preferred` holds each partition's current preferred owner, which is retained where the
-    /// quotas allow.
+    /// `preferred` holds each partition's current first owner, which stays first unless it would
+    /// then be first for more than its share of the partitions.
     init(_ assignment: ReplicaAssignment, preferred: [UInt16?]) {
         let nodeCount = assignment.nodes.all.count
         var current = Array(repeating: 0, count: nodeCount)
@@ -54,9 +54,9 @@ struct PreferredOwners {
         }
     }
 
-    /// Assigns the remaining partitions. Reuses the previous partition's preferred owner while it
-    /// is below its quota, because long runs keep clients' routing tables small. Otherwise picks
-    /// the owner furthest below its quota.
+    /// Gives a preferred owner to each partition that has none. Reuses that of the partition before
+    /// it while the node is below its target count, because long runs keep clients' routing tables
+    /// small. Otherwise picks the owner furthest below its target.
     private mutating func fill() {
         for partition in 0..<Partition.count where first[partition] == Self.unassigned {
             let owners = owners(partition)
@@ -77,8 +77,8 @@ struct PreferredOwners {
         count[Int(owner)] += 1
     }
 
-    /// Moves one partition from `source` along the shortest augmenting path to a node below its
-    /// quota.
+    /// Makes `source` the preferred owner of one partition fewer, by passing that role along the
+    /// shortest chain of nodes that ends at one below its target count.
     private mutating func moveAlongPath(_ source: Int) -> Bool {
         var incoming: [Int?] = Array(repeating: nil, count: count.count)
         var seen = Array(repeating: false, count: count.count)

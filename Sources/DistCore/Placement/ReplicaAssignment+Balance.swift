@@ -1,6 +1,6 @@
 extension ReplicaAssignment {
-    /// Fills every unassigned position and moves replicas until each node meets its quota. Replicas
-    /// move directly where possible, and otherwise along a chain of nodes.
+    /// Gives every partition its missing owners and moves replicas until each node holds its target
+    /// number. Replicas move directly where possible, and otherwise along a chain of nodes.
     mutating func balance() {
         for source in [nodes.all.count] + nodes.all.indices { moveDirectly(source) }
         while table.contains(Self.unassigned), moveAlongPath(nodes.all.count) {}
@@ -10,8 +10,8 @@ extension ReplicaAssignment {
         }
     }
 
-    /// Moves replicas from `source` directly to nodes below their quota, most underloaded first. A
-    /// `source` equal to the node count stands for the unassigned positions.
+    /// Moves replicas from node `source` directly to nodes below their target count, most
+    /// underloaded first. A `source` equal to the node count stands for replicas with no owner.
     private mutating func moveDirectly(_ source: Int) {
         for step in 0..<Partition.count {
             guard source == nodes.all.count || excess(source) > 0 else { return }
@@ -32,14 +32,14 @@ extension ReplicaAssignment {
         return best
     }
 
-    /// The partition to visit at `step`. The odd stride reaches every partition, and each source
-    /// starts at a different offset, which spreads moves around the ring.
+    /// The partition to try at `step` when moving replicas off node `source`. The odd stride
+    /// reaches every partition, and each node starts at another offset, which spreads the moves.
     private static func partition(_ step: Int, _ source: Int) -> Int {
         (source &* 331 &+ step &* 389) & (Partition.count - 1)
     }
 
-    /// Moves one replica from `source` along the shortest augmenting path to a node below its
-    /// quota. Returns false if there is no such path.
+    /// Relieves node `source` of one replica through the shortest chain of moves between nodes that
+    /// ends at a node below its target count. Returns false if there is no such chain.
     private mutating func moveAlongPath(_ source: Int) -> Bool {
         var search = AugmentingPathSearch(nodeCount: nodes.all.count, source: source)
         while let node = search.next() {
@@ -69,9 +69,9 @@ extension ReplicaAssignment {
         return nil
     }
 
-    /// Fills positions that are still unassigned because zone and host constraints conflict with
-    /// the quotas. Picks the most underloaded node, relaxing the zone constraint first and then the
-    /// host constraint.
+    /// Assigns the replicas that still have no owner because spreading over zones and hosts
+    /// conflicts with the nodes' target counts. Picks the most underloaded node, allowing a
+    /// partition's owners to share a zone if necessary, and then a host.
     private mutating func fillWithRelaxedConstraints() {
         for position in table.indices where table[position] == Self.unassigned {
             for constraint in SpreadConstraint.allCases {
@@ -117,8 +117,9 @@ private struct AugmentingPathSearch {
         queue.append(node)
     }
 
-    /// Whether the path already moves a replica of `partition`. Two moves in one partition could
-    /// each be valid and yet violate a constraint together.
+    /// Whether the chain of replica moves that leads to `node` already moves one of `partition`.
+    /// Two moves in one partition could each be valid, yet together put its owners in one zone or
+    /// on one host.
     func path(to node: Int, uses partition: Int, width: Int) -> Bool {
         var current = node
         while current != source {
@@ -128,7 +129,7 @@ private struct AugmentingPathSearch {
         return false
     }
 
-    /// The moves along the path, as table positions with their new owners.
+    /// The replica moves that lead to `node`, each as an owner table index and its new owner.
     func chain(to node: Int) -> [(position: Int, owner: Int)] {
         var moves: [(position: Int, owner: Int)] = []
         var current = node

@@ -1,7 +1,7 @@
-/// An owner table under construction, with each node's current replica count and its quota.
+/// A table of partition owners under construction, with each node's current and target load.
 struct ReplicaAssignment {
     let nodes: PlacementNodes
-    /// The node index at each position, with `nodes.width` positions per partition.
+    /// The owners of each partition in turn, as node indexes: `nodes.width` per partition.
     private(set) var table: [UInt16]
     private(set) var load: [Int]
     /// The target number of replicas for each node.
@@ -10,7 +10,7 @@ struct ReplicaAssignment {
     private let allowedHostRepeats: Int
     private let allowedZoneRepeats: Int
 
-    /// Marks a position that has no owner. Balancing treats it as an extra node after the last.
+    /// Marks a table entry with no owner. Balancing treats it as an extra node after the last.
     static let unassigned = UInt16.max
 
     init(_ nodes: PlacementNodes, table: [UInt16]) {
@@ -40,8 +40,8 @@ struct ReplicaAssignment {
         case zones, hosts, nodes
     }
 
-    /// Whether `candidate` can take `position` without violating the constraint, given the
-    /// partition's other owners.
+    /// Whether node `candidate` can take the owner table entry at `position` while the partition's
+    /// owners stay spread over zones, hosts or nodes, as `constraint` requires.
     func fits(_ candidate: UInt16, at position: Int, _ constraint: SpreadConstraint = .zones)
         -> Bool
     {
@@ -71,8 +71,8 @@ struct ReplicaAssignment {
         }
     }
 
-    /// Counts the owners that share a host or zone label with an earlier owner, assuming that
-    /// `candidate` takes `position`.
+    /// Counts a partition's owners that share a host or zone (as given by `labels`) with an earlier
+    /// one, assuming that node `candidate` takes the table entry at `position`.
     private func repeatCount(
         _ positions: Range<Int>, _ position: Int, _ candidate: UInt16, _ labels: [Int]
     ) -> Int {
@@ -91,8 +91,8 @@ struct ReplicaAssignment {
         return count
     }
 
-    /// If the partition repeats labels more often than allowed, returns the position of the most
-    /// overloaded node involved.
+    /// If more of a partition's owners share a host or zone (as given by `labels`) than allowed,
+    /// returns the table position of the most overloaded of them.
     private func violatingPosition(in positions: Range<Int>, _ labels: [Int], _ allowed: Int)
         -> Int?
     {

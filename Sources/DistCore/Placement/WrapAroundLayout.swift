@@ -1,13 +1,13 @@
-/// Builds a cluster's initial owner table with McNaughton's wrap-around rule.
+/// Builds a cluster's initial table of partition owners with McNaughton's wrap-around rule.
 ///
-/// The quotas of all nodes are laid end to end, ordered by zone and host, and the sequence is cut
-/// into one row of 1,024 columns per replica. Column `p` holds the owners of partition `p`. A run
-/// of at most 1,024 entries never covers a column twice, and a run of at least 1,024 covers every
-/// column. Quotas respect these bounds, so replicas are spread over nodes, hosts and zones as
-/// widely as possible, and every quota is met exactly.
+/// Each node is repeated once per replica that it should hold (its quota), ordered by zone and
+/// host, and the sequence is cut into rows of 1,024 columns. Column `p` holds the owners of
+/// partition `p`. A run of at most 1,024 entries never covers a column twice, and a run of at least
+/// 1,024 covers every column. Quotas respect these bounds, so replicas are spread over nodes, hosts
+/// and zones as widely as possible, and every quota is met exactly.
 struct WrapAroundLayout {
     private let nodes: PlacementNodes
-    /// The node index at each position, in row-major order.
+    /// The owners as node indexes, row by row: one row per replica, one column per partition.
     private var sequence: [UInt16]
 
     init(_ nodes: PlacementNodes, quotas: [Int]) {
@@ -27,9 +27,10 @@ struct WrapAroundLayout {
         }
     }
 
-    /// Shuffles a row, so that each node shares its partitions with many peers and the load of a
-    /// failure is spread over all of them. Each zone keeps its range of columns, and a host that
-    /// continues in another row keeps its exact positions.
+    /// Shuffles one row of the owner table (one replica of every partition), so that each node
+    /// shares partitions with many peers and the load of a failure is spread over all of them. Each
+    /// zone keeps its range of columns, and a host that continues in another row keeps its exact
+    /// positions.
     private mutating func shuffle(_ row: Int) {
         var generator = SeededGenerator(seed: UInt64(row))
         let end = (row + 1) * Partition.count

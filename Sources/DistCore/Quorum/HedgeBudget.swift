@@ -7,10 +7,10 @@ package struct TailLatencyEstimator: Hashable, Sendable {
     /// Lower bound of the estimate: timers have no finer resolution, and a faster reply needs no
     /// hedge.
     package static let minEstimate = Duration.milliseconds(1)
-    /// The bounds of the estimate, in nanoseconds.
+    /// The bounds of the tail latency estimate, in nanoseconds.
     private static let range = minEstimate.wholeNanoseconds...10_000_000_000
 
-    /// The current estimate, initially 10 ms.
+    /// The peer's estimated 95th-percentile reply latency, initially 10 ms.
     package private(set) var nanoseconds: Int64 = 10_000_000
 
     package init() {}

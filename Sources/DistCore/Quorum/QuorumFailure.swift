@@ -56,7 +56,7 @@ package struct QuorumFailure: Hashable, Sendable {
     package func failure(naming name: (NodeID) -> String = \.short) -> Failure {
         let cause = cause(naming: name)
         if code == .stale { return Failure(code, cause) }
-        // Without a version no write was attempted, so there is no outcome to state.
+        // No version means that no write was attempted, so the message need not say if it applied.
         if version == nil, isDefinite { return Failure(code, cause, epoch: epoch) }
         return Failure(
             code, cause: cause, outcome: isDefinite ? .notApplied : .unknown, version: version,

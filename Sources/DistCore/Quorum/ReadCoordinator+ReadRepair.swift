@@ -58,9 +58,9 @@ extension ReadCoordinator {
             })
     }
 
-    /// The highest stable point reported by an in-sync replica that lacks the key. Versions at or
-    /// below it were deleted and their tombstones purged (rule T4), although a replica that has
-    /// just lost its data may still report one.
+    /// The latest timestamp up to which all owners agreed on the data, as reported by in-sync
+    /// replicas that lack the key. Versions at or below it were deleted and their tombstones purged
+    /// (rule T4), although a replica that has just lost its data may still report one.
     private var stablePoint: HybridClock {
         var stablePoint = HybridClock(rawValue: 0)
         for view in replicas where view.countsTowardsQuorum {

@@ -61,7 +61,7 @@ package struct ReadCoordinator: Sendable {
     package let atLeast: Version
     /// The highest topology epoch in a `notOwner` rejection (rule P4).
     package private(set) var highestEpoch: UInt64?
-    /// The newest reply that carries its record or needs none.
+    /// The newest reply that needs no further fetch: it includes the record, or has no value.
     var newestComplete: ReplicaReadReply?
     var replicas: [ReplicaState]
     var phase = Phase.collecting
@@ -129,14 +129,15 @@ package struct ReadCoordinator: Sendable {
         case held
         /// The replica never held the version, because it has this newer one.
         case superseded(Version)
-        /// The replica has promised the key to a higher Paxos ballot than the reading proposer's.
+        /// The replica rejected the repair: it promised the key to a Paxos ballot above this
+        /// read's.
         case promised
         case failed
     }
 
-    /// Handles the result of a read repair. Only replicas that held the version count towards the
-    /// level. A replica with a newer version may have had it first, in which case the read must not
-    /// return the older one (rule W2) and resumes collecting replies.
+    /// Handles the result of sending read repair to a replica, which counts towards the consistency
+    /// level only if it held the version. If it already had a newer version instead, the read must
+    /// not return the older one (rule W2) and resumes collecting replies.
     package mutating func repairCompleted(
         _ version: Version, on owner: NodeID, _ result: RepairResult
     ) -> Step {
@@ -175,8 +176,9 @@ package struct ReadCoordinator: Sendable {
         return startRepair(reply, to: [index])
     }
 
-    /// Fails the read with a conflict if a replica rejected it because of a promise to another
-    /// ballot. Called when the substitute replica is slow to reply, so that the proposer can retry.
+    /// Fails a Paxos proposer's read with a conflict if a replica has promised the key to another
+    /// ballot. Called when the replica queried in its place is slow, so that the proposer can
+    /// retry.
     package mutating func abortOnConflict() -> Step {
         guard phase == .collecting, replicas.contains(where: { $0.failure == .refused(.conflict) })
         else { return .wait }

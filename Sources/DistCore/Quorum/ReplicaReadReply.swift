@@ -9,8 +9,9 @@ package struct ReplicaReadReply: Hashable, Sendable {
         /// A value past its expiry time, treated as a tombstone with the same version.
         case expired = 2
         case tombstone = 3
-        /// Values up to this version may have been evicted. This state wins over versions that are
-        /// not newer, since they may be stale, but it deletes nothing on other replicas (rule E1).
+        /// The replica may have evicted values up to this version. This reply wins over other
+        /// replicas' versions that are not newer, since they may be stale, but deletes nothing
+        /// there (rule E1).
         case evicted = 4
     }
 

@@ -12,8 +12,9 @@ extension WriteCoordinator {
         case superseded(Version)
         /// The replica holds a higher version and no longer knows whether it held this one earlier.
         case supersededMayHaveHeld(Version)
-        /// The version is at or below the replica's purge horizon (rule T2). `wasNeverHeld` is true
-        /// if the replica certainly never held it.
+        /// The version is at or below the replica's purge horizon, the timestamp up to which it may
+        /// have purged tombstones (rule T2). `wasNeverHeld` is true if it certainly never held the
+        /// version.
         case belowHorizon(HybridClock, wasNeverHeld: Bool)
         case notOwner(epoch: UInt64)
         case overloaded
@@ -43,9 +44,9 @@ extension WriteCoordinator.Reply {
         }
     }
 
-    /// Whether the replica holds a newer plain write, which this write can be ordered before. A
-    /// write by an atomic command does not qualify, because the command read a predecessor other
-    /// than this version.
+    /// Whether the replica holds a newer blind write (such as SET), so that this write can count as
+    /// applied and overwritten. An atomic command's result does not qualify, because the command
+    /// read a version other than this write's.
     var hasNewerPlainWrite: Bool {
         switch self {
         case .superseded(let version), .supersededMayHaveHeld(let version):

@@ -9,7 +9,7 @@ package struct WriteCoordinator: Sendable {
     /// The action that the caller must take next.
     package enum Step: Hashable, Sendable {
         case wait
-        /// Apply the deferred write to the local replica and report its reply.
+        /// Write to this node's own replica, which was left until last, and report its reply.
         case storeLocally
         /// Assign a version above this one, call `startAttempt`, and send the write to every owner
         /// again (rule W2).
@@ -22,9 +22,9 @@ package struct WriteCoordinator: Sendable {
         /// The consistency level was reached. `acks` replicas hold the version or one that
         /// overwrote it.
         case written(Version, acks: Int)
-        /// The write reused an existing version, and a replica holds this newer one. If
-        /// `isDefinite`, no quorum ever held or will hold the reused version, so the caller can
-        /// safely write again under a new one.
+        /// The write was a resend under its original version, and a replica holds this newer one.
+        /// If `isDefinite`, no quorum ever held or will hold the original version, so the caller
+        /// can safely write again under a new one.
         case conflict(Version, isDefinite: Bool)
         case failed(QuorumFailure)
     }
@@ -37,7 +37,8 @@ package struct WriteCoordinator: Sendable {
         /// Chosen above every version that a majority of the owners held when the write began. Any
         /// higher version is concurrent or later, so the write counts as applied and overwritten.
         case aboveQuorum
-        /// An existing version that is being sent again. It is never replaced by a new version.
+        /// The version of an earlier write that is being sent again. It is never replaced by a new
+        /// one.
         case existing
     }
 
@@ -64,8 +65,8 @@ package struct WriteCoordinator: Sendable {
     /// Whether the caller was given a conflict or a definite failure. Nothing may be sent after
     /// that.
     private var isAbandoned = false
-    /// The higher version that a quorum read returned, saved while recovering replicas are queried
-    /// again.
+    /// The version above this write's that a quorum read of the key returned, saved while the write
+    /// is sent again to replicas that were recovering.
     private var supersedingVersion: Version?
 
     /// The stage of the write: collecting replies, waiting for a new version, or finished.
@@ -115,9 +116,10 @@ package struct WriteCoordinator: Sendable {
         return nextStep()
     }
 
-    /// Whether a quorum read must decide the outcome; pass its result to `receiveQuorumRead`. This
-    /// applies to an existing version that a replica has superseded and that cannot have reached a
-    /// quorum, because too few in-sync replicas hold it or could still receive it.
+    /// Whether a quorum read of the key must decide the write's outcome; pass its result to
+    /// `receiveQuorumRead`. True if the write is a resend under its original version, a replica
+    /// rejected it as too old, and too few in-sync replicas hold it or could still receive it for a
+    /// quorum.
     package var needsQuorumRead: Bool {
         guard phase == .open, versionSource == .existing, owners.count > 1, hasBlockingVersion
         else { return false }
@@ -128,17 +130,18 @@ package struct WriteCoordinator: Sendable {
             } < majority
     }
 
-    /// Whether no replica other than the deferred local one can hold the version.
+    /// Whether no replica on another node can hold this write's version, now or later. This node's
+    /// own replica is ignored only while its write is deferred.
     private var isAbsentFromPeers: Bool {
         !replies.indices.contains { $0 != deferredLocalIndex && mayYetHold(replies[$0]) }
     }
 
-    /// Handles the version that a QUORUM read of the key returned. If the local write is still
-    /// deferred, the local replica must never have held this write's version.
+    /// Decides a resent write's outcome from the version that a QUORUM read of the key returned. If
+    /// this node has not yet written its own replica, that replica must never have held the write.
     ///
-    /// A recovering replica may have become in sync since it replied, and a client may have read
-    /// the version there. In that case the step is `wait`, and the caller sends the write to the
-    /// `missing` owners again.
+    /// A replica that accepted the write while recovering may be in sync by now, and a client may
+    /// have read the write there. In that case the step is `wait`, and the caller sends the write
+    /// to the `missing` owners again.
     package mutating func receiveQuorumRead(_ current: Version) -> Step {
         guard needsQuorumRead, current >= version else { return .wait }
         guard current > version else { return finish(.written(version, acks: majority)) }
@@ -170,8 +173,9 @@ package struct WriteCoordinator: Sendable {
     /// Whether the write to the local replica is still deferred.
     package var isLocalWriteDeferred: Bool { deferredLocalIndex != nil }
 
-    /// Cancels a `retry` step that assumed the local replica never held the version, because read
-    /// repair stored it there early, or may have. `reply` is the local replica's reply.
+    /// Cancels a planned retry under a new version. The retry assumed that this node's replica
+    /// never held the current version, but read repair has or may have stored it there. `reply` is
+    /// that replica's reply.
     package mutating func cancelRetry(_ reply: Reply) -> Step {
         guard phase == .awaitingNewVersion, let index = deferredLocalIndex else { return .wait }
         phase = .open
@@ -233,7 +237,7 @@ extension WriteCoordinator {
         }.map { owners[$0] }
     }
 
-    /// Whether a peer holds the version while the local write is still deferred.
+    /// Whether another node holds this write while this node has yet to write its own replica.
     package var isLocalWritePending: Bool {
         deferredLocalIndex != nil && !isAbandoned && !holders.isEmpty
     }
@@ -274,8 +278,8 @@ extension WriteCoordinator {
         let acceptedCount =
             replies.count { $0 == .accepted || (level == .one && $0 == .acceptedWhileRecovering) }
             + additional
-        // Beyond a majority, an owner that already holds a higher version also counts, as at level
-        // ALL.
+        // Once a majority has accepted the write, owners that hold a higher version may count too.
+        // Level ALL needs this.
         if acceptedCount >= majority {
             guard level == .all || versionSource == .aboveQuorum else { return acceptedCount }
             return acceptedCount + replies.count { $0?.hasHigherVersion ?? false }
@@ -314,9 +318,9 @@ extension WriteCoordinator {
         replies.count { $0?.neverHeld ?? false } + (willSkipLocalWrite ? 1 : 0)
     }
 
-    /// Whether the local replica will never hold this version. A retry under a new version is
-    /// stored locally at once, which excludes the old one. An existing version could still arrive
-    /// by read repair from a peer that holds it.
+    /// Whether this node's replica, not yet written, will never hold this version. A retry under a
+    /// new version is stored here at once, which shuts out the old one. A write resent under its
+    /// original version could still arrive by read repair from a peer that holds it.
     private var willSkipLocalWrite: Bool {
         deferredLocalIndex != nil && (versionSource != .existing || isAbsentFromPeers)
     }
@@ -353,7 +357,8 @@ extension WriteCoordinator {
             && !replies.contains { $0 == .lost || $0?.isAck ?? false }
     }
 
-    /// Whether every owner except the deferred local one has given a reply other than `promised`.
+    /// Whether every owner has replied, not counting this node while its own write is deferred. A
+    /// rejection because of a Paxos promise is temporary and does not count as a reply.
     private var haveAllPeersReplied: Bool {
         replies.indices.allSatisfy {
             $0 == deferredLocalIndex || replies[$0] != nil && replies[$0] != .promised
@@ -369,8 +374,9 @@ extension WriteCoordinator {
             && (isUnacceptedSoFar || definiteRejections + pendingReplies > owners.count - majority)
     }
 
-    /// The version that a retry must exceed for all owners to accept it. If the version was chosen
-    /// above a quorum, newer plain writes do not block it, but a purge horizon does.
+    /// The version that a retry must exceed for all owners to accept it. Newer blind writes (such
+    /// as SET) are ignored if this write's version was already chosen above those of a majority; a
+    /// replica's tombstone purge horizon never is.
     private var blockingVersion: Version? {
         replies.compactMap { reply in
             guard let reply, versionSource != .aboveQuorum || !reply.hasNewerPlainWrite else {

@@ -1,14 +1,16 @@
 /// The reply to a `CollectionRead`: consecutive bytes of the collection's text.
 package struct CollectionPage: Hashable, Sendable {
-    /// The reply instead of a page when a chunk is missing or the key has no root any more.
+    /// Sent instead of a page if a chunk is missing or the key no longer holds a chunked
+    /// collection.
     package static let staleRoot = CommandReply.status("stale root")
-    /// The reply instead of a page when the value has a root's content type but is not a root.
+    /// Sent instead of a page if a value is tagged as a chunked collection but is no valid chunk
+    /// list.
     package static let invalidRoot = CommandReply.status("invalid root")
 
     package let bytes: [UInt8]
     /// The cursor of the next page; nil on the last page.
     package let next: Int?
-    /// The root that the node has read, if the request had none.
+    /// The record that lists the collection's chunks, as read by the node if the request had none.
     package var root: Entry?
 
     package init(bytes: [UInt8], next: Int?, root: Entry? = nil) {

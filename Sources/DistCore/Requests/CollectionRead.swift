@@ -4,7 +4,7 @@
 /// The *root* is the record under that key, which lists the chunks. Chunks are immutable, so all
 /// pages of one root form one version of the collection, and the node keeps no state between them.
 package struct CollectionRead: Hashable, Sendable {
-    /// The content type and value of a collection's root record.
+    /// The content type and value of the record that lists a large collection's chunks.
     package struct Root: Hashable, Sendable {
         package let contentType: ContentType
         package let bytes: [UInt8]
@@ -18,8 +18,8 @@ package struct CollectionRead: Hashable, Sendable {
     /// Upper bound on `maxBytes`: a page must fit into one frame between nodes.
     package static let maxPageSize = 8 << 20
 
-    /// The root to read. If nil, the node reads the current root at QUORUM and returns it with the
-    /// first page.
+    /// The record that lists the chunks to read. If nil, the node reads the current one at QUORUM
+    /// and returns it with the first page.
     package let root: Root?
     /// 0 for the first page, then `CollectionPage.next`.
     package let cursor: Int

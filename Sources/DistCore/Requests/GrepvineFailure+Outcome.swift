@@ -38,7 +38,7 @@ extension Failure {
             code, message, isDefinite: outcome == .notApplied, version: version, epoch: epoch)
     }
 
-    /// The message without its outcome.
+    /// The message without its final clause, which says whether the request was applied.
     package var cause: String { statedOutcome.map { String(message[..<$0.start]) } ?? message }
 
     package var outcome: Outcome {
@@ -61,7 +61,8 @@ extension Failure {
     private var statedOutcome: (outcome: Outcome, start: String.Index)? {
         guard let start = message.lastIndex(of: ";") else { return nil }
         let clause = message[start...].dropFirst(2)
-        // The verb of this clause varies: nothing was sent, deleted, searched and so on.
+        // Match only the prefix, because the message may end in "nothing was sent", "nothing was
+        // deleted" and so on.
         if clause.starts(with: "nothing was ") { return (.notApplied, start) }
         return Outcome.allCases.first { clause.starts(with: $0.clause) }.map { ($0, start) }
     }

@@ -16,7 +16,7 @@ package struct RepairRequest: Hashable, Sendable {
 package struct RepairReport: Hashable, Sendable {
     /// Number of requested partitions that have at least one other owner.
     package var partitions = 0
-    /// Number of those partitions with an owner that is currently unreachable.
+    /// Number of requested partitions that have another owner which is currently unreachable.
     package var unreachable = 0
     /// Number of partitions suspected to differ between replicas.
     package var dirty = 0

@@ -3,9 +3,9 @@ package struct SearchStats: Hashable, Sendable {
     package var segments: UInt64 = 0
     /// Bytes of segments that are covered by a trigram index.
     package var indexedBytes: UInt64 = 0
-    /// Number of blocks in those indexes.
+    /// Number of blocks (ranges of stored data that can be skipped) in the trigram indexes.
     package var blocks: UInt64 = 0
-    /// Number of blocks that the indexes could not rule out.
+    /// Number of data blocks that the trigram indexes could not rule out.
     package var candidateBlocks: UInt64 = 0
     /// Bytes that were scanned, and bytes that an index ruled out.
     package var scannedBytes: UInt64 = 0

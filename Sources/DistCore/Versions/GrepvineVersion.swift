@@ -35,9 +35,9 @@ public struct GrepvineVersion: Hashable, Sendable {
             : Version(clock: clock, origin: next | 1)
     }
 
-    /// Whether the record was derived from the previous one, by an atomic command or an expiry
-    /// change. A write that such a version supersedes cannot be ordered before it, because the
-    /// command did not read that write (rule C2).
+    /// Whether this version was written by an atomic command or an expiry change, which builds on
+    /// the previous record. A late write with a lower version cannot count as applied and
+    /// overwritten by it, because the command did not read that write (rule C2).
     package var isReadModifyWrite: Bool { origin & 1 == 1 }
 }
 

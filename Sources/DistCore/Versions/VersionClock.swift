@@ -17,7 +17,7 @@ package struct VersionClock: Sendable {
     /// The highest timestamp generated or observed.
     package var latest: HybridClock { last }
 
-    /// Uses a new origin for all later versions, after the running node was given a new boot epoch
+    /// Sets the writer ID for all later versions, after the running node was given a new boot epoch
     /// (rule V2).
     package mutating func update(origin: UInt64) { self.origin = origin & ~1 }
 

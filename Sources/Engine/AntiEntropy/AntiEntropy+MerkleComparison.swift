@@ -87,7 +87,7 @@ extension AntiEntropy {
         switch peerStates[peer]?.stage {
         case .idle: compareRoots(with: peer, &context, replica)
         case .awaitingRecheck(let partitions): recheck(partitions, peer, &context, replica)
-        // The request timed out.
+        // The peer did not reply to the comparison request in time.
         case .comparing, .rechecking: scheduleNextComparison(peer, wasInSync: false, &context)
         case .reconciling:
             update(peer) { $0.deadline = .distantFuture }
@@ -176,7 +176,8 @@ extension AntiEntropy {
         case .root(let hash):
             if hash == tree.root {
                 reply = .equal
-                // The result holds for both sides, so this node can skip its own next comparison.
+                // Equal Merkle roots show both nodes that they are in sync, so this node can skip
+                // its own next comparison with the peer.
                 recordEqualRoots(peer, tree, &context, &replica)
             } else {
                 reply = .branches((0..<MerkleTree.branches).map { tree.branch($0) })
@@ -291,8 +292,8 @@ extension AntiEntropy {
         startExchanges(&context, replica)
     }
 
-    /// Records that the peer's copies of these partitions match this node's as of the time of the
-    /// request.
+    /// Records that the peer's copies of these partitions matched this node's at the time when this
+    /// node sent its comparison request.
     private mutating func recordVerified(
         _ partitions: [Partition], _ peer: NodeID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -310,7 +311,8 @@ extension AntiEntropy {
         _ peer: NodeID, _ tree: MerkleTree, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        // The peer's request may have been in transit for some time.
+        // Backdate the match, because the peer's comparison request may have been in transit for
+        // some time.
         let sentAt = context.now.instant - context.configuration.repair.gracePeriod
         replica.recordMatch(tree.partitions, by: peer, at: sentAt, context)
         let jitter = self.jitter()

@@ -38,8 +38,9 @@ struct BehindMessage: DecodedMessage, Equatable {
 /// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair
 /// it, so it notifies the other owners (rule H1).
 extension AntiEntropy {
-    /// Sends the entries of `unreportedLag` to the other owners of each partition. Entries that
-    /// could not be sent to any owner are kept for the next call.
+    /// Notifies the other owners of a partition that one owner has missed writes in it, for each
+    /// case listed in `unreportedLag`. Reports that could not be sent to any owner are kept for the
+    /// next call.
     mutating func reportLaggingOwners(_ context: inout NodeContext) {
         for lagging in unreportedLag.keys.sorted() {
             var recipients: [NodeID: PartitionSet] = [:]

@@ -2,11 +2,12 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Set reconciliation for partitions that differ. The peer sends coded symbols of a rateless
-/// sketch, or its full entry list, until the initiator knows which records each side lacks
-/// (rule A2).
+/// Finds the records that differ within partitions whose hashes differ. The peer sends either its
+/// full list of record IDs or more and more of a sketch (a compact encoding of that list, in units
+/// called coded symbols), until the initiator knows which records each side lacks (rule A2).
 extension AntiEntropy {
-    /// Starts as many exchanges as the limits allow, serving peers round-robin.
+    /// Starts as many exchanges (sessions that find and transfer differing records) as the
+    /// concurrency and pacing limits allow, serving peers round-robin.
     mutating func startExchanges(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         let now = context.now.instant
         let isServing = lastServed.map { now - $0 < .milliseconds(100) } ?? false
@@ -77,8 +78,8 @@ extension AntiEntropy {
         send(message, in: id, &context)
     }
 
-    /// Returns the partitions' entries with timestamps up to `limit`, sorted by entry ID, and their
-    /// combined digest.
+    /// Returns a summary entry for each record of the partitions with a timestamp up to `limit`,
+    /// sorted by entry ID, and the combined digest of these records.
     private func collectEntries(
         of partitions: [Partition], upTo limit: HybridClock, salt: UInt64,
         _ replica: borrowing LocalReplica
@@ -102,7 +103,8 @@ extension AntiEntropy {
         _ = context.send(Message.kind, id.number, body, to: id.peer)
     }
 
-    /// Handles a peer's request to open an exchange or to send more symbols.
+    /// Handles a peer's request to start reconciling partitions, or to send more of the sketch from
+    /// which the peer decodes which records differ.
     mutating func handleSketch(
         _ message: SketchMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -181,7 +183,8 @@ extension AntiEntropy {
         return nextSymbols(after: count, theirs: snapshot.entries.count, expected: 0, id, &context)
     }
 
-    /// Returns the next coded symbols, or the full entry list if that is smaller.
+    /// Returns the next coded symbols of the sketch from which the peer decodes which records
+    /// differ, or the full list of record IDs if that is smaller.
     private mutating func nextSymbols(
         after count: Int, theirs: Int, expected: Int, _ id: ExchangeID,
         _ context: inout NodeContext
@@ -293,7 +296,8 @@ extension AntiEntropy {
         guard let state = peerStates[id.peer], state.runningExchanges == 0,
             case .reconciling(let remaining) = state.stage, remaining.isEmpty
         else { return }
-        // If either store is full, back off as if the replicas were in sync.
+        // If this node's or the peer's store is full, comparing again soon would not help, so back
+        // off as if the replicas were in sync.
         scheduleNextComparison(id.peer, wasInSync: state.result == .storeFull, &context)
         // Compare again soon to verify the transfer.
         guard state.result == .merged else { return }

@@ -24,15 +24,16 @@ struct AntiEntropy {
     /// A lower bound on the earliest deadline in `peerStates`.
     private(set) var nextDue = Instant.distantFuture
 
-    /// Maximum number of concurrent exchanges that this node initiates, and the number of snapshots
-    /// at which it rejects exchanges initiated by peers.
+    /// Maximum number of concurrent exchanges (sessions that reconcile records with a peer) that
+    /// this node initiates. It rejects exchanges initiated by peers while it holds `maxSnapshots`
+    /// snapshots of record lists, one per exchange.
     static let maxExchanges = 2
     static let maxSnapshots = 6
-    /// Maximum number of entries per exchange, unless a single partition has more. Each entry
-    /// blocks the event loop of both owners for about a microsecond.
+    /// Maximum number of records that one exchange with a peer compares, unless a single partition
+    /// has more. Each record blocks the event loop of both owners for about a microsecond.
     static let maxEntries = 4096
-    /// While clients are active: the smaller entry limit, and the pause per entry before the next
-    /// exchange.
+    /// Throttles anti-entropy while clients are active: the maximum number of records that one
+    /// exchange with a peer compares, and the pause before the next exchange, per record compared.
     static let limitsUnderLoad = (entries: 512, pause: Duration.microseconds(6))
     /// Maximum bytes of records in one fetch reply.
     static let pageBytes = 256 << 10
@@ -95,8 +96,8 @@ public struct NodeRepairSettings: Sendable {
     /// How often tombstones that all replicas hold are purged. Purges run more often under memory
     /// pressure. The default is five minutes.
     public var purgeInterval = Duration.seconds(300)
-    /// How far the purge horizon stays behind the oldest write that may be in flight, normally and
-    /// under memory pressure.
+    /// How far the purge horizon (the timestamp up to which tombstones may be purged) stays behind
+    /// the oldest write that may be in flight: normally, and under memory pressure.
     package var purgeMargin = Duration.seconds(10)
     package var earlyPurgeMargin = Duration.seconds(2)
     /// Number of records that tombstone GC scans before it yields to other work.

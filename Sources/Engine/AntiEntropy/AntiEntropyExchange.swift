@@ -19,26 +19,28 @@ struct AntiEntropyExchange {
     let limit: HybridClock
     /// Decodes the peer's sketch; nil once the set difference is known.
     var decoder: SketchDecoder?
-    /// The transfers still in progress: this node's fetch from the peer, and the peer's fetch of
-    /// the offered entries.
+    /// Which record transfers are still in progress: this node fetching the records that it lacks,
+    /// and the peer fetching the records that this node offered it.
     var isFetching = false
     var isOffering = false
-    /// The combined result of both transfers so far.
+    /// The combined result so far of the record transfers in both directions.
     var result = FetchResult.unchanged
     /// Whether the peer may hold state for this exchange, and so must be notified when it ends.
     var peerMayHaveState = true
     var deadline: Instant
 }
 
-/// The local entries of an exchange's partitions as of the start of the exchange. The peer's
-/// requests for coded symbols and for records are served from this snapshot.
+/// A list of this node's records (IDs and timestamps) in the partitions being reconciled, taken at
+/// the start of an anti-entropy exchange. The peer's requests for the sketch and for records are
+/// served from this list.
 struct ExchangeSnapshot {
     let salt: UInt64
     let partitions: PartitionSet
     /// Sorted by entry ID.
     let entries: [AntiEntropyEntry]
     private var sketch: SketchEncoder?
-    /// Number of coded symbols sent so far.
+    /// How much of the sketch (the compact encoding of this node's record IDs) the peer has been
+    /// sent so far, in coded symbols.
     private(set) var sentSymbols = 0
     /// The entries that the peer has requested and not yet received, newest last.
     private var requested: [AntiEntropyEntry] = []
@@ -53,7 +55,8 @@ struct ExchangeSnapshot {
         self.deadline = deadline
     }
 
-    /// Returns the coded symbols with indexes in `first..<count`.
+    /// Returns the coded symbols `first..<count` of the sketch, the compact encoding of this node's
+    /// record IDs from which the peer decodes the difference.
     mutating func symbols(from first: Int, to count: Int) -> [CodedSymbol] {
         if sketch == nil { sketch = SketchEncoder(entries.map(\.name)) }
         sketch?.extend(to: count)

@@ -29,8 +29,8 @@ struct AntiEntropyPeerState {
     /// The number of exchanges running in this round, and the combined result of the finished ones.
     var runningExchanges = 0
     var result = FetchResult.unchanged
-    /// The number of differences last found by an exchange or estimated by a comparison, and the
-    /// number of partitions that it covers.
+    /// The number of records that differed from the peer's when last counted or estimated, and the
+    /// number of partitions over which they were counted.
     private(set) var lastEstimate = (differences: 1, partitions: 1)
     /// Partitions suspected to differ. They trigger an immediate comparison and are reconciled
     /// first.
@@ -39,17 +39,17 @@ struct AntiEntropyPeerState {
     var differing = PartitionSet()
     /// When each partition was last seen to match on both nodes; nil if never.
     private(set) var inSyncAt = [Instant?](repeating: nil, count: Partition.count)
-    /// For each partition, a time such that both nodes are known to have everything that either had
-    /// then; nil if there is none. Unlike `inSyncAt`, this ignores comparisons initiated by the
-    /// peer, whose request may have been sent long before it arrived.
+    /// For each partition, the latest time at which this node's and the peer's copies are proven to
+    /// have matched; nil if there is none. Unlike `inSyncAt`, this ignores comparisons initiated by
+    /// the peer, whose request may have been sent long before it arrived.
     private(set) var verifiedAt = [Instant?](repeating: nil, count: Partition.count)
 
     mutating func recordDifferences(_ count: Int, in partitions: Int) {
         lastEstimate = (count, max(1, partitions))
     }
 
-    /// Estimates the differences in `partitions` partitions from `lastEstimate`, with at least one
-    /// per partition, since each is known to differ.
+    /// Estimates how many records differ in the given number of partitions by scaling
+    /// `lastEstimate`. The result is at least one per partition, since each is known to differ.
     func expectedDifferences(in partitions: Int) -> Int {
         max(
             partitions,

@@ -64,7 +64,8 @@ enum FetchMessage: DecodedMessage, Equatable {
 
 /// The result of merging the records fetched in an anti-entropy exchange.
 enum FetchResult: UInt8 {
-    /// The records had arrived in the meantime, or cannot be accepted yet.
+    /// No fetched record was stored: this node had received them in the meantime, or cannot accept
+    /// them yet.
     case unchanged = 0
     case merged = 1
     /// The store is full.

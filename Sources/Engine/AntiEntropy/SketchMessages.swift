@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// Opens an anti-entropy exchange, or requests more coded symbols for it. The frame's request ID
+/// Starts an anti-entropy exchange, or requests more of the peer's sketch: a compact encoding of
+/// its record IDs, from which the sender decodes which records differ. The frame's request ID
 /// identifies the exchange (rule A2).
 enum SketchMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.sketch
@@ -19,7 +20,8 @@ enum SketchMessage: DecodedMessage, Equatable {
     }
 
     case open(OpenRequest)
-    /// Requests more symbols, because the given number was not enough to decode the difference.
+    /// Requests more of the sketch, because the given number of coded symbols was not enough to
+    /// decode which records differ.
     case more(UInt32)
 
     func encoded() -> [UInt8] {
@@ -73,7 +75,8 @@ enum SketchReplyMessage: DecodedMessage, Equatable {
 
     case equal
     case list([UInt64])
-    /// Coded symbols starting at index `first`, from a sketch over `entries` entries.
+    /// A portion of the sketch that encodes the sender's record IDs: the coded symbols from index
+    /// `first` on. `entries` is the number of IDs encoded.
     case symbols([CodedSymbol], first: UInt32, entries: UInt32)
     /// The sender has too many exchanges in progress.
     case busy

@@ -5,7 +5,8 @@ import GrepvineStorage
 /// The chunk reads and writes of one Paxos round on a chunked collection (design decisions 0048 and
 /// 0049).
 struct RoundChunkState {
-    /// The phase 1 result for the main record, saved while the round waits for chunks.
+    /// The result of the Paxos phase 1 read of the collection's main record, which lists its
+    /// chunks. It is saved while the chunks are being loaded.
     var outcome: ReadCoordinator.Outcome?
     var loaded: [[UInt8]: [UInt8]] = [:]
     /// Number of chunk reads or writes in flight.
@@ -19,8 +20,8 @@ struct RoundChunkState {
 /// Chunk reads and writes of the proposer. Chunks are in the same partition as their collection, so
 /// the proposer usually has local copies.
 extension AtomicCommands {
-    /// Loads the chunks that a command needs, locally or with quorum reads, and then evaluates the
-    /// entire batch again.
+    /// Loads the chunks of a large collection that a command needs, locally or with quorum reads,
+    /// and then evaluates all commands of the Paxos round again.
     mutating func loadChunks(
         _ names: [[UInt8]], of collection: Key, _ outcome: ReadCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -124,7 +125,8 @@ extension AtomicCommands {
         switch outcome {
         case .written: break
         case .conflict, .failed:
-            // The main record does not reference the new chunks yet, so nothing was applied.
+            // The collection's main record, which lists its chunks, does not reference the new
+            // chunks yet, so none of the commands was applied.
             queues[collection]?.round?.chunks.mainRecord = nil
             releasePromise(ballot, on: collection, &context, &replica)
             var failure = Failure(

@@ -87,7 +87,8 @@ extension AtomicCommands {
         guard
             recordIfNew(header.requestID, from: peer, within: timeout * 2, now: context.now.instant)
         else { return }
-        // Drop a delayed command that was revoked: it may already have been executed elsewhere.
+        // Drop a command that arrives after its sender has given up on this proposer and revoked
+        // it: it may already have been executed elsewhere.
         let id = ForwardedCommandID(node: peer, requestID: header.requestID)
         guard !replica.replyCache.isRevoked(id) else { return }
         let budget = header.deadline == 0 ? timeout : .milliseconds(Int64(header.deadline))
@@ -128,8 +129,9 @@ extension AtomicCommands {
         sendReply(forwarded.requester, response, &context, &replica)
     }
 
-    /// Handles the timer of a forwarded command: fails the command at its deadline, retries it
-    /// after a rejection, or starts outcome recovery if the proposer is silent.
+    /// Handles the timer of a command that was forwarded to its key's proposer: fails the command
+    /// at its deadline, retries it after a rejection, or, if the proposer is silent, asks the
+    /// replicas whether it was applied.
     mutating func handleForwardTimer(
         _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -157,8 +159,8 @@ extension AtomicCommands {
     /// Delay before a command that the proposer rejected without applying it is forwarded again.
     private static let forwardRetryDelay = Duration.milliseconds(50)
 
-    /// Handles a broken connection to `owner`, starting outcome recovery for the commands that were
-    /// forwarded to it.
+    /// Handles a broken connection to `owner`: for each command that was forwarded to it, asks the
+    /// replicas whether the command was applied.
     mutating func failAll(
         at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

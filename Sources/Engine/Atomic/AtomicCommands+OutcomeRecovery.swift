@@ -6,9 +6,9 @@ import GrepvineTransport
 /// State for determining the outcome of a forwarded command after its proposer has failed or paused
 /// (design decision 0047).
 ///
-/// Each of the other replicas has either received the reply along with the record, or rejects the
-/// record from now on. Clients of other nodes therefore still get a reply when a proposer fails,
-/// and the command is applied once (rule C6).
+/// The forwarding node queries the other replicas. Each has either received the command's reply
+/// along with the record that it wrote, or rejects that record from now on. The client therefore
+/// still gets a reply when a proposer fails, and the command is applied once (rule C6).
 struct OutcomeRecovery {
     /// The highest version that a replica has reported for the write that contains the command.
     var version: Version?
@@ -46,8 +46,9 @@ extension AtomicCommands {
         sendOutcomeQueries(requestID, &context, &replica)
     }
 
-    /// Queries the replicas that have not replied yet. The proposer is included, so that it drops
-    /// the command if it still can, but its reply is not counted.
+    /// Asks the replicas that have not replied yet whether they accepted the forwarded command's
+    /// write. The proposer is asked too, so that it drops the command if it still can, but its
+    /// reply is not counted.
     mutating func sendOutcomeQueries(
         _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -117,16 +118,16 @@ extension AtomicCommands {
         guard recovery.version != nil, !recovery.didReadRepair else {
             return finishAsUnknown(requestID, &context, &replica)
         }
-        // A quorum read repairs the record onto a majority, or finds a newer record that superseded
-        // it.
+        // Only some replicas have the command's write. A quorum read copies it to a majority by
+        // read repair, or finds a newer record that superseded it.
         recovery.didReadRepair = true
         forwarded[requestID]?.recovery = recovery
         context.read(
             pending.key, under: nil, for: .outcomeRecovery(requestID), until: pending.deadline)
     }
 
-    /// Queries the replicas again after the quorum read, since a majority can now report the
-    /// outcome.
+    /// Asks the replicas again whether a forwarded command was applied, after a quorum read has
+    /// repaired its key. A majority can now report the outcome.
     mutating func handleRecoveryRead(
         _ requestID: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica

@@ -125,7 +125,8 @@ extension AtomicCommands {
         for queued in batch {
             let command = queued.command
             if let read = CollectionRead(command) {
-                // The read is concurrent with the rest of the batch, so it may be ordered first.
+                // This collection read is concurrent with the other commands of the batch, so it
+                // may see the value from before any of them ran.
                 var source = before
                 replies.append(read.reply(from: &source, version: version))
                 missingChunks.collect(from: &source)
@@ -134,7 +135,8 @@ extension AtomicCommands {
             commandContext.microseconds = microseconds(at: context.now.wall)
             if command.hasVersionCondition, value != before { commandContext.version = nil }
             if command.isScript {
-                // A proposer without an interpreter leaves the script to the coordinator.
+                // Without a script interpreter, reply with an error that makes the node that
+                // received the script run it itself, as a transaction.
                 let engine = context.configuration.scriptEngine?.interpreter
                 replies.append(
                     engine?.run(command, on: key, value: &value, commandContext)
@@ -187,8 +189,8 @@ extension AtomicCommands {
             queues[key]?.needsPromise = true
             return requeueRound(key)
         }
-        // The forwarding node may be retrying a revoked command on another replica, so restart the
-        // round without that command.
+        // A node that forwarded one of these commands has revoked it and may be retrying it on
+        // another replica, so restart the Paxos round without that command.
         guard !round.batch.contains(where: { $0.isRevoked(replica) }) else {
             releasePromise(ballot, on: key, &context, &replica)
             return requeueRound(key)
@@ -226,8 +228,8 @@ extension AtomicCommands {
             }
             var failure = quorumFailure.failure(naming: { context.name(of: $0) })
             if !quorumFailure.isDefinite {
-                // Omit the version: it covers the entire batch, so a client cannot use it to retry
-                // one command.
+                // Leave the write's version out of the failure. All commands of the batch share
+                // that version, so a client cannot use it to retry its own command.
                 failure = Failure(failure.code, cause: failure.cause, outcome: .unknown)
             }
             finishRound(key, .failure(failure), &context, &replica)
@@ -268,10 +270,11 @@ extension AtomicCommands {
         ready.append(key)
     }
 
-    /// Rejects all forwarded commands of the round, and retries the local ones after a backoff.
+    /// Rejects the commands of the Paxos round that other nodes forwarded, and retries this node's
+    /// own commands after a backoff.
     ///
-    /// Called when replicas reject the record because a forwarding node has revoked one of its
-    /// commands during outcome recovery (rule C6).
+    /// Called when replicas reject the round's write because a forwarding node has given up waiting
+    /// and revoked one of its commands (rule C6).
     private mutating func rejectForwardedCommands(
         _ key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -355,7 +358,8 @@ extension AtomicCommands {
 }
 
 extension QueuedCommand {
-    /// Whether the node that forwarded this command has revoked it during outcome recovery.
+    /// Whether the node that forwarded this command has given up on this proposer and revoked the
+    /// command, so that it can retry it elsewhere.
     fileprivate func isRevoked(_ replica: borrowing LocalReplica) -> Bool {
         guard case .peer(let node, let requestID) = requester else { return false }
         return replica.replyCache.isRevoked(ForwardedCommandID(node: node, requestID: requestID))
@@ -363,8 +367,9 @@ extension QueuedCommand {
 }
 
 extension CommandQueue.Round {
-    /// The encoded replies to the round's forwarded commands. They are sent with the record, and
-    /// replicas cache them for outcome recovery (rule C6).
+    /// The encoded replies to the commands of this Paxos round that other nodes forwarded. They are
+    /// sent with the written record, so that the replicas can supply them if the proposer fails
+    /// (rule C6).
     var forwardedReplies: [UInt8] {
         guard let ballot else { return [] }
         var writer = ByteWriter()

@@ -18,9 +18,9 @@ extension AtomicCommands {
         replica.releasePromise(ballot, on: key, partition)
     }
 
-    /// Resolves the promises that this replica holds for commands that appear to be abandoned. An
-    /// intent starts transaction recovery. For other promises, the key's proposer rewrites the key
-    /// unchanged.
+    /// Resolves the Paxos promises that this replica holds for commands that appear to be
+    /// abandoned. If a promise belongs to a transaction, that transaction is recovered. Otherwise
+    /// the key's proposer rewrites the key unchanged, which ends the promise.
     mutating func resolveOverduePromises(
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

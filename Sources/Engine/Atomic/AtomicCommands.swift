@@ -16,7 +16,8 @@ struct AtomicCommands {
     var transactionRecoveries: [CommitRecord.ID: TransactionRecovery] = [:]
     /// Commands forwarded to other proposers, by the request ID of the `forward` message.
     var forwarded: [UInt64: ForwardedCommand] = [:]
-    /// Maps the request ID of each outcome query in flight to its entry in `forwarded`.
+    /// Maps the request ID of each query in flight that asks replicas whether a forwarded command
+    /// was applied to that command's key in `forwarded`.
     var outcomeQueries: [UInt64: UInt64] = [:]
     var orphanChunks = OrphanChunks()
 
@@ -70,8 +71,8 @@ struct AtomicCommands {
     }
 }
 
-/// Allocates the numbers in the keys of commit records. Numbers are reused, so that deleted commit
-/// records leave few tombstones.
+/// Allocates the number that forms part of the key of a transaction's commit record. Numbers are
+/// reused, so that deleted commit records leave few tombstones.
 struct CommitIDPool {
     private var free: [UInt32] = []
     private var next: UInt32 = 0
@@ -111,7 +112,8 @@ struct QueuedCommand {
         /// This node, which is checking whether a collection still references suspected orphan
         /// chunks.
         case orphanCheck(Key)
-        /// No reply is needed, as when a key is rewritten to end a promise.
+        /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
+        /// promise.
         case none
     }
 
@@ -142,7 +144,8 @@ struct CommandQueue {
     /// Whether the next round must use a ballot, because the previous round found that it has to
     /// write.
     var needsPromise = false
-    /// The version of the chunked collection for which a round last found a chunk missing.
+    /// The collection's version at the time when a Paxos round last found one of its chunks
+    /// missing.
     var versionWithMissingChunks: Version?
     /// Number of consecutive rounds that were preempted; it determines the backoff.
     var conflicts = 0
@@ -158,7 +161,8 @@ struct ForwardedCommand {
     let deadline: Instant
     /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
     let forwardedAt: HybridClock
-    /// The state of outcome recovery, set once the proposer is presumed to have failed.
+    /// Progress in asking the replicas whether the command was applied; set once the proposer is
+    /// presumed to have failed.
     var recovery: OutcomeRecovery?
     /// Whether the proposer rejected the command without applying it, so that it can be forwarded
     /// again.

@@ -4,8 +4,8 @@ import GrepvineDistCore
 /// Reassembly of chunked collections for clients (design decision 0057).
 extension CollectionRead {
     /// Builds the reply from this node's local chunks, which are immutable and so need no quorum.
-    /// Returns nil if a chunk is missing or the request has no root; the proposer then has to
-    /// reply.
+    /// Returns nil if a chunk is missing or the request does not carry the collection's root (the
+    /// record that lists its chunks); the key's proposer then has to reply.
     func reply(localChunk: ([UInt8]) -> [UInt8]?) -> CommandReply? {
         guard let root else { return nil }
         guard let layout = CollectionLayout(root) else { return CollectionPage.invalidRoot }
@@ -26,7 +26,8 @@ extension CollectionRead {
         guard let layout = CollectionLayout(source) else {
             return root == nil ? CollectionPage.staleRoot : CollectionPage.invalidRoot
         }
-        // A returned root counts towards the frame's size limit, and may leave no space for chunks.
+        // If the request has no root (the record that lists the chunks), the reply includes it. The
+        // root then counts towards `maxBytes`, and may leave no space for chunks.
         let range =
             root == nil
             ? layout.range(from: 0, maxBytes: maxBytes - source.bytes.count, minCount: 0)

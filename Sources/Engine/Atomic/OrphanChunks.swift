@@ -44,7 +44,8 @@ extension AtomicCommands {
         guard !orphanChunks.known.isEmpty, context.isSoleOwner || context.time.isKnown else {
             return
         }
-        // A newer chunk may belong to a command that is still in flight.
+        // Spare chunks written after this cutoff: they may belong to a command that is still in
+        // flight.
         let cutoff = context.now.wall + (.zero - context.timeouts.operation * 4)
         let due = orphanChunks.takeDue { replica.liveVersion(of: $0, Partition(of: $0)) != nil }
         var referencedChunks: [Key: Set<[UInt8]>] = [:]
@@ -75,8 +76,8 @@ extension AtomicCommands {
         }
     }
 
-    /// Deletes the suspected chunks that the collection does not reference, given its value as
-    /// confirmed by a quorum.
+    /// Deletes the chunks suspected of being orphans that their collection really does not
+    /// reference, judging by the collection's value as confirmed by a quorum.
     mutating func deleteOrphanChunks(
         _ collection: Key, holding response: Response, _ context: inout NodeContext
     ) {

@@ -38,11 +38,12 @@ struct ReplyCache {
     private let retention: Duration
     private var recent = Log()
     private var previous = Log()
-    /// When the `recent` log was started.
+    /// When the newer of the cache's two reply buffers, `recent`, was started.
     private var lastRotation = Instant.start
     /// Replies with versions up to this timestamp may have been dropped.
     private var droppedUpTo = HybridClock(rawValue: .max)
-    /// Index of `previous` and of the first `indexedBytes` of `recent`, built on the first query.
+    /// Lookup table for the replies in the buffer `previous` and in the first `indexedBytes` of the
+    /// buffer `recent`. It is built on the first query.
     private var table: [ForwardedCommandID: CachedReply]?
     private var indexedBytes = 0
     /// Commands that their forwarding node is retrying elsewhere, each with the time until which a
@@ -74,7 +75,8 @@ struct ReplyCache {
         recent.newest = max(recent.newest, version.clock)
     }
 
-    /// Frees expired revocations, and logs that are too old to be queried.
+    /// Forgets command revocations that have expired, and frees cached replies that are too old to
+    /// be queried.
     mutating func expire(now: Instant) {
         if !revoked.isEmpty { revoked = revoked.filter { $0.value > now } }
         guard lastRotation + retention < now, !recent.bytes.isEmpty || !previous.bytes.isEmpty

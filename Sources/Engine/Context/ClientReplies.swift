@@ -1,12 +1,14 @@
 import GrepvineDistCore
 
-/// Replies that wait for the runtime, and the order in which each connection's requests run.
+/// Replies to clients that the runtime has not yet taken, and the state that keeps each
+/// connection's requests on the same key in order.
 package struct ClientReplies: ~Copyable {
     /// Replies to fast-path GETs and SETs.
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = PerKeySequencer()
-    /// Bytes of the values in reply effects, valid while the effects have not been taken.
+    /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
+    /// runtime has taken the effects.
     private var valueBytes = 0
 
     /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when

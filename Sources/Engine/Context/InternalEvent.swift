@@ -13,10 +13,10 @@ enum InternalEvent {
     /// This node has lost data that it had acknowledged.
     case dataLost
     /// This node discarded its old records of a partition, because the other owners advanced the
-    /// purge horizon without it.
+    /// purge horizon (the timestamp up to which tombstones may be purged) without it.
     case partitionReset(Partition)
-    /// The checkpoint that records a flush is on disk, so a restart cannot restore the flushed
-    /// keys.
+    /// A FLUSHALL is now recorded in the checkpoint on disk, so a restart cannot restore the
+    /// flushed keys.
     case flushPersisted(UInt64, for: NodeID)
     /// The metadata that this node gossips about itself needs updating.
     case metadataChanged

@@ -115,8 +115,9 @@ extension NodeContext {
             clock: (timestamp ?? clock.latest).rawValue)
     }
 
-    /// Whether the peer understands the `allowsStale` flag. Older protocol versions always reply
-    /// with the data they have.
+    /// Whether the peer understands `allowsStale`, the request flag without which an owner that may
+    /// have missed writes declines to serve its data. Older protocol versions always reply with the
+    /// data they have.
     func supportsAllowsStale(_ peer: NodeID) -> Bool {
         peers[peer].map { $0.protocolVersion >= ProtocolVersion.batchedValueReads } ?? true
     }

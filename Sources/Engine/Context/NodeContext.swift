@@ -71,8 +71,8 @@ package struct NodeContext: ~Copyable {
         timers.add(event, after: delay, now: now.instant)
     }
 
-    /// The time before which an expiry has passed on every node, allowing for clock skew. Zero
-    /// until this node knows the cluster time.
+    /// The cutoff for discarding expired values: a value that expires before this time has expired
+    /// on every node, allowing for clock skew. Zero until this node knows the cluster time.
     func safeExpiryCutoff() -> WallTime {
         time.isKnown || isSoleOwner ? now.safeExpiryCutoff : WallTime(milliseconds: 0)
     }

@@ -53,7 +53,7 @@ package struct TimerWheel<Item> {
         return expired
     }
 
-    /// Advances `first` from a bucket that was just emptied to the next non-empty one.
+    /// Advances `firstTick` from a bucket that was just emptied to the next non-empty one.
     private mutating func advanceFirstTick() {
         while count > 0 {
             let bucket = Int(firstTick % 8192)

@@ -9,7 +9,8 @@ struct FastWrite {
     let deadline: Instant
     /// Number of replicas of the key.
     let owners: Int
-    /// This node's bit in `holders`; 0 if it does not own the key.
+    /// This node's bit in `holders`, the bit set of replicas that have stored the record; 0 if this
+    /// node does not own the key.
     private let localBit: UInt16
     /// Whether the write is a Redis SET, whose reply can go through `FastPathReplies`.
     let usesFastReply: Bool

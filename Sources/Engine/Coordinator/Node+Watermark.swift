@@ -1,12 +1,13 @@
 import GrepvineDistCore
 
 extension Node {
-    /// The timestamp below which this node has no write in flight. The purge horizon never passes
-    /// it (rule T1).
+    /// The timestamp below which this node has no write in flight. The purge horizon, up to which
+    /// tombstones may be purged, never passes it (rule T1).
     ///
     /// Every earlier write from this node has reached all of its replicas, or has been abandoned
-    /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject hints below
-    /// the purge horizon, and reconcile any that one of them accepted.
+    /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject a hint below
+    /// the purge horizon, and if one replica has already accepted it, anti-entropy copies it to the
+    /// rest.
     var watermark: HybridClock {
         var lowest = max(context.clock.latest, HybridClock(context.now.wall))
         let oldest = writes.fastPath.oldest.map { writes.fastPath[$0].version.clock }

@@ -17,11 +17,11 @@ struct PendingRead {
         case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
         /// The read of a Paxos round of atomic commands on the key.
         case atomic
-        /// A transaction's read. With a commit record ID, it places an intent that excludes other
-        /// writers until the transaction is resolved.
+        /// A transaction's read. If it carries the ID of the transaction's commit record, it also
+        /// locks the key against other writers (an intent) until the transaction is resolved.
         case transaction(UInt64, CommitRecord.ID?)
-        /// A read that repairs the write of a failed proposer onto a majority, during outcome
-        /// recovery.
+        /// A quorum read that copies a failed proposer's write to a majority by read repair, so
+        /// that the outcome of a forwarded command can be determined.
         case outcomeRecovery(UInt64)
         /// The read of a chunk that a command needs, given by the collection's key and the chunk's
         /// name.

@@ -37,8 +37,8 @@ struct PendingWrite {
     /// Whether the version was assigned when the write began. False for read repairs and expiry
     /// changes, whose timestamps are old.
     var hasFreshVersion = true
-    /// The ballot of the command that issued the write. Promises made for this ballot do not block
-    /// the write (rule C2).
+    /// The Paxos ballot of the atomic command that issued the write. Promises made for this ballot
+    /// do not block the write (rule C2).
     var ballot: Version?
     /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
     var isResendScheduled = false
@@ -79,7 +79,8 @@ struct PendingWrites {
 
     mutating func releaseSpareCapacity() { table.releaseSpareCapacity() }
 
-    /// Whether more than half of the count limit or the byte limit is in use.
+    /// Whether the pending writes exceed half of their maximum number or half of their maximum
+    /// total size.
     func isHalfFull(_ limits: NodeLimits) -> Bool {
         table.count > limits.maxPendingOperations / 2 || bytes > limits.maxPendingBytes / 2
     }
@@ -109,9 +110,9 @@ struct PendingWrites {
         return change(&table.values[index])
     }
 
-    /// The lowest timestamp of a new write that a replica may still lack. Read repairs and expiry
-    /// changes are excluded: they carry old timestamps, and below the purge horizon they are
-    /// rejected or retried above it.
+    /// The lowest timestamp of a new write that a replica may still lack; tombstone GC must stay
+    /// below it. Read repairs and expiry changes are excluded: they carry old timestamps, and if GC
+    /// has passed those, they are rejected or retried with a newer one.
     var lowestTimestamp: HybridClock? {
         var lowest: HybridClock?
         for write in table.values where write.hasFreshVersion {

@@ -99,10 +99,10 @@ extension ReadPath {
     /// Chooses the next replica to query, and returns its indices in the owner list and in the peer
     /// table.
     ///
-    /// Among equally fast replicas, an owner prefers its successor by node ID, regardless of the
-    /// key. The reads of one event loop iteration then share a frame and complete in order, and the
-    /// load stays even. With eviction enabled, the preferred owner is queried instead, because it
-    /// has to see which keys are read (rule E1).
+    /// If this node owns the key, then among equally fast replicas it prefers the next one by node
+    /// ID, whatever the key. The reads of one event loop iteration then share a frame and complete
+    /// in order, and the load stays even. With eviction enabled, the owner that decides evictions
+    /// is queried instead, because it has to see which keys are read (rule E1).
     private func nextOwner(
         for read: FastRead, _ context: borrowing NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {

@@ -30,7 +30,8 @@ extension ReadPath {
         read.coordinator.level == .one ? .now : .above(read.coordinator.highestVersion)
     }
 
-    /// Rewrites the value with another expiry, directly above the version that was read.
+    /// Rewrites the value with a new expiry, under a version immediately above the one that was
+    /// read.
     mutating func expire(
         _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ change: ExpiryChange,
         _ context: inout NodeContext

@@ -5,8 +5,9 @@ import GrepvineDistCore
 struct ReadRepair: Hashable {
     let version: Version
     let owner: NodeID
-    /// The ballot of the command whose read found the record. It lets the repair pass the replica's
-    /// promise, which blocks all other writes.
+    /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
+    /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
+    /// through.
     var ballot: Version?
 }
 
@@ -63,9 +64,9 @@ extension ReadPath {
         case .written:
             context.metrics.readRepairs += 1
             result = .held
-        // A replica with a newer version needs no repair. An upper-bound version stands for old
-        // records that were evicted or purged, not for a concurrent write, so the repair counts as
-        // successful.
+        // A replica with a newer version needs no repair. If that version is only a placeholder for
+        // old records that were evicted or purged (`isUpperBound`), there was no concurrent write,
+        // so the repair counts as successful.
         case .conflict(let newer, _): result = newer.isUpperBound ? .held : .superseded(newer)
         case .failed(let quorumFailure) where quorumFailure.code == .conflict: result = .promised
         case .failed:

@@ -4,9 +4,9 @@ import GrepvineStorage
 /// Determines the outcome of an atomic command's write that another replica has rejected because it
 /// has a newer version.
 extension WritePath {
-    /// Resolves a write that another replica has superseded, without waiting for unresponsive
-    /// replicas. The local store decides the outcome if it can; otherwise a quorum read does. Any
-    /// other write is retired if it is done.
+    /// Decides the outcome of a write for which another replica has reported a newer version,
+    /// without waiting for unresponsive replicas. The local store decides if it can; otherwise a
+    /// quorum read does. A write that needs no such decision is passed to `retireIfDone`.
     mutating func resolveConflict(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -24,8 +24,8 @@ extension WritePath {
         }
     }
 
-    /// The local replica's reply to a write that was deferred locally; nil if the replica could
-    /// still accept the write.
+    /// The local replica's reply to a write that this node has put off storing until other replicas
+    /// accept it; nil if the local replica could still accept the write.
     private func localReply(
         to write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> WriteCoordinator.Reply? {
@@ -64,8 +64,8 @@ extension WritePath {
         scheduleResend(id, after: .milliseconds(50), &context)
     }
 
-    /// Checks the local store for a write that was deferred locally, since a read repair may
-    /// already have stored it.
+    /// Looks in the local store for a write that this node has put off storing until other replicas
+    /// accept it, since a read repair may have stored it anyway.
     ///
     /// - Returns: The stored version, and the local replica's reply if it held or may have held the
     ///   write's version. The reply is nil if it never did.
@@ -79,7 +79,8 @@ extension WritePath {
         }
         guard let stored else { return (.zero, nil) }
         if stored == version { return (stored, .accepted) }
-        // Ballots have this node's origin, except for the lowest bit.
+        // A version's origin identifies the node that assigned it. This node's Paxos ballots differ
+        // from its other versions in the origin's lowest bit, so ignore that bit.
         let isLocalOrigin = version.origin | 1 == context.clock.origin | 1
         switch replica.store.wasStored(version, isFromThisBoot: isLocalOrigin) {
         case true?: return (stored, .accepted)

@@ -45,7 +45,8 @@ extension WritePath {
         switch expiration {
         case .never: break
         case .at(let time): expiry = time
-        // These expiries depend on the write's version or on the stored record.
+        // A relative TTL depends on the write's version, and KEEPTTL on the stored record, so both
+        // take the general path.
         case .after, .keep: return false
         }
         return key.bytes.withUnsafeBytes { key in
@@ -89,7 +90,7 @@ extension WritePath {
                 ? context.routes.owner(others, of: hash.partition).preference : nil,
             usesFastReply: usesFastReply)
         let start = fastPath.append(write, bytes: source.size)
-        // Records are checksummed only in the log.
+        // Omit the checksum: records need one only in the write-ahead log.
         RecordWriter.write(source, at: start, withChecksum: false)
         let record = UnsafeRawBufferPointer(start: start, count: source.size)
         for rotation in 0..<others {

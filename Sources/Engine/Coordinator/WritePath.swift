@@ -68,12 +68,13 @@ struct WritePath: ~Copyable {
         case .now: return (context.clock.next(at: context.now.wall), .localClock)
         case .reusing(let version): return (version, .existing)
         case .above(let seen):
-            // The new version stays below `seen` if that came from a clock too far ahead to follow
-            // (rule V3).
+            // The new version normally exceeds `seen`, the version that a quorum read returned. It
+            // does not if `seen` came from a clock so far ahead that this node's clock refused to
+            // advance to it (rule V3).
             let version = context.clock.next(at: context.now.wall)
             return (version, version > seen ? .aboveQuorum : .localClock)
-        // Replicas reject versions as old as a record that they have evicted, so take a new version
-        // from the clock.
+        // With eviction enabled, a version just above the one read could be rejected as no newer
+        // than an evicted record. Take a new version from the clock instead.
         case .successorOf(let seen) where context.limits.eviction == .s3fifo:
             return self.chooseVersion(.above(seen), partition, &context, replica)
         case .successorOf(let seen):
@@ -96,8 +97,8 @@ struct WritePath: ~Copyable {
         return ttl.map { (isTimestampCurrent ? timestamp : context.now.wall) + $0 }
     }
 
-    /// Returns a cluster-wide unique value that distinguishes concurrent successors of the same
-    /// version.
+    /// Returns a cluster-wide unique tie-breaker, so that two writes that each choose the version
+    /// immediately above the same stored version get different versions.
     private func salt(_ context: inout NodeContext) -> UInt64 {
         FastHash.fold(context.clock.origin, context.nextID() | 1 << 63)
     }
@@ -170,8 +171,9 @@ struct WritePath: ~Copyable {
         }
         let step = generalPath.update(id) { write in
             guard context.now.instant < write.deadline else { return write.coordinator.fail() }
-            // A read repair under a ballot fails instead of waiting for a promise. The promise
-            // belongs to a later command, which may itself be waiting for this one.
+            // A read repair for an atomic command fails instead of waiting when a Paxos promise
+            // blocks it. The promise belongs to a later command, which may itself be waiting for
+            // this one.
             let step = write.coordinator.receive(
                 reply, from: owner, attempt: write.coordinator.version)
             guard reply == .promised, write.isRepair, write.ballot != nil else { return step }
@@ -237,7 +239,7 @@ struct WritePath: ~Copyable {
         retireIfDone(id, &context, &replica)
     }
 
-    /// Retires a write whose outcome has been reported, unless it is worth waiting for the
+    /// Stops tracking a write whose outcome has been reported, unless it is worth waiting for the
     /// remaining replicas. Waiting continues only while one of them is reachable and not
     /// overloaded, and at most half of the capacity for pending writes is in use.
     mutating func retireIfDone(
@@ -272,19 +274,21 @@ struct WritePath: ~Copyable {
         context.metrics.timestampRetries += 1
         let next: Version?
         if write.coordinator.versionSource == .aboveQuorum {
-            // Choose a version just above the purge horizon, so that any later write still wins.
+            // Choose a version just above the one that blocked the write (the tombstone purge
+            // horizon), so that any later write still wins.
             next = blockingVersion.successor(salt: salt(&context))
         } else {
             next = context.clock.next(above: blockingVersion, at: context.now.wall)
         }
         guard let next else {
-            // The blocking version is further ahead than this node's clock may advance (rule V3).
+            // Fail the write: the version that it must exceed is further ahead than this node's
+            // clock may advance (rule V3).
             let step = write.coordinator.fail()
             if case .finish(let outcome) = step { finish(write, with: outcome, &context) }
             return
         }
-        // The successor of an old version has an old timestamp, so the expiry is not recomputed
-        // from it.
+        // A version chosen just above an old one has an old timestamp. Counting the TTL from it
+        // would expire the value early, so the expiry is not recomputed.
         let ttl = write.coordinator.versionSource == .aboveQuorum ? nil : write.ttl
         let expiry = expiry(ttl, of: next, hasFreshVersion: true, context)
         Record.setVersion(&write.record, next, expiry: expiry)

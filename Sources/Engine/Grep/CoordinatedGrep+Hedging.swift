@@ -5,8 +5,8 @@ import GrepvineSearch
 /// Hedged searches. When a replica is slow, other replicas search the same partitions; the side
 /// that produces a result first continues and the other is cancelled (rule G2).
 ///
-/// The slow search is unfinished and has no hits buffered in the merger, so the merger emits no
-/// hits from the hedged searches until one side has won.
+/// Hits are merged in key order, so the merge waits for the slow search's next hit. No hit from the
+/// hedged searches therefore reaches the client until one side has won.
 extension CoordinatedGrep {
     /// The slow searches that have not been hedged yet.
     func slowSources(minDelay: Duration, now: Instant) -> [ReplicaSearch] {
@@ -35,8 +35,8 @@ extension CoordinatedGrep {
         if let index = source(of: search) { sources[index].wasHedged = true }
     }
 
-    /// Decides a hedge race after a batch from the search at `index`. Returns the searches that
-    /// lost and whether the hedged searches won.
+    /// Decides the race between a slow search and its hedges (duplicates on other replicas) after a
+    /// batch from the search at `index`. Returns the searches that lost and whether the hedges won.
     mutating func resolveHedge(_ index: Int, _ batch: GrepBatchMessage) -> (
         lost: [ReplicaSearch], won: Bool
     ) {

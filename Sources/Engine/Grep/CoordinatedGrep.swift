@@ -48,7 +48,8 @@ struct CoordinatedGrep {
     /// The client request that is waiting for the next batch.
     var pendingRequest: RequestID?
     var lastUse: Instant
-    /// For each key with a required version, the owners that have no record of it.
+    /// For each key that the query requires at a minimum version, the owners that have no record of
+    /// it.
     private var missingAt: [Key: Set<NodeID>] = [:]
     /// Partitions that were not searched completely.
     private(set) var missing = PartitionSet()
@@ -56,7 +57,8 @@ struct CoordinatedGrep {
     private var replyBytes = 0
     /// The position of the last hit returned to the client.
     private(set) var position: GrepPosition?
-    /// Set when the deadline passes. Only hits whose order is already final are still returned.
+    /// Set when the grep's deadline passes. From then on, a hit is returned only if no replica can
+    /// still deliver an earlier key.
     private(set) var isStopping = false
     private(set) var isDone = false
 
@@ -109,16 +111,17 @@ struct CoordinatedGrep {
         if batch.state.isFinal { end(index) }
     }
 
-    /// The query to send to a replica, with only the required versions that fall into its
-    /// partitions.
+    /// The query to send to the replica that searches `partitions`. It keeps only those of the
+    /// client's minimum key versions whose keys are in these partitions.
     func query(about partitions: PartitionSet) -> GrepQuery {
         var query = query
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
         return query
     }
 
-    /// Records that an owner has no record of these keys. Once all owners of a key report this, the
-    /// key counts as deleted, as it would for a read, and its version is no longer required.
+    /// Records that an owner has no record of keys that the query requires at a minimum version.
+    /// Once all owners of a key report this, the key counts as deleted, as it would for a read, and
+    /// the requirement is dropped.
     mutating func recordKeys(
         missing keys: [Key], at owner: NodeID, among owners: (Key) -> [NodeID]
     ) {
@@ -149,8 +152,8 @@ struct CoordinatedGrep {
         merger.drainedSources.filter { !sources[$0].isWaiting && !sources[$0].isFinished }
     }
 
-    /// Removes and returns up to one batch of hits whose order is final, stopping at the end of the
-    /// page.
+    /// Removes and returns up to one batch of hits in key order, stopping at the end of the page or
+    /// where a replica could still deliver an earlier key.
     mutating func take() -> [DocumentHit] {
         var hits: [DocumentHit] = []
         var size = 0
@@ -183,8 +186,9 @@ struct CoordinatedGrep {
         return hits
     }
 
-    /// Truncates the hit to the remaining limit, or ends the page if the limit is used up. Returns
-    /// the number of the last matching line kept if the hit was truncated, otherwise 0.
+    /// Truncates the hit so that the page has at most `limit` matching lines, or ends the page if
+    /// it is already full. Returns the number of the last matching line kept if the hit was
+    /// truncated, otherwise 0.
     private mutating func truncate(_ hit: inout DocumentHit, limit: Int) -> Int {
         let remaining = limit - matchingLines
         guard remaining > 0 else {
@@ -214,8 +218,8 @@ struct CoordinatedGrep {
         missing.count == Partition.count && summary.reasons == [.overloaded]
     }
 
-    /// Stops the grep at its deadline. The results end at the last hit whose order is final, so a
-    /// cursor can resume there.
+    /// Stops the grep at its deadline. The results end where a replica could still have delivered
+    /// an earlier key, so a cursor can resume there without skipping hits.
     mutating func stop() {
         isStopping = true
         for source in sources where !source.isFinished && source.hedgeOf == nil {
@@ -258,8 +262,8 @@ extension DocumentHit {
         lines.removeSubrange(end...)
         matchingLines = min(matchingLines, count)
         matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
-        // The binary-content offset describes the whole document and is reported only with its last
-        // line.
+        // The offset at which binary content was found describes the whole document, so a hit that
+        // is cut short omits it.
         binaryOffset = nil
         return last
     }

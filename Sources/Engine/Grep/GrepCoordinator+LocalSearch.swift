@@ -7,7 +7,8 @@ import GrepvineTransport
 /// scan itself runs on the search thread.
 extension GrepCoordinator {
     /// Starts a search of the requested partitions that this node owns and has up to date, and
-    /// reports the rest as skipped. The search's snapshot includes every version checked here.
+    /// reports the rest as skipped. The minimum key versions that the query requires are checked
+    /// here, and the snapshot that is searched includes them.
     mutating func onGrepOpen(
         _ message: GrepOpenMessage, _ request: UInt64, from peer: NodeID, budget: Duration,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -21,8 +22,8 @@ extension GrepCoordinator {
         let skipped = skippedPartitions(of: message, context, replica)
         var partitions = message.partitions
         partitions.subtract(skipped.partitions)
-        // The required versions were checked above. Removing them lets otherwise identical searches
-        // share a scan.
+        // The minimum key versions that the query requires were checked above. Removing them lets
+        // otherwise identical searches share a scan.
         var query = message.query
         query.atLeast = []
         let id = context.nextID()
@@ -62,8 +63,8 @@ extension GrepCoordinator {
             else { continue }
             let found = seen.key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
             guard found.version < seen.version else { continue }
-            // A version at or below the stable purge horizon that has no record was deleted and its
-            // tombstone purged (rule T4).
+            // Tombstones up to the `stable` timestamp may have been purged, so a required version
+            // that old with no record means that the key was deleted (rule T4).
             let isPurged = seen.version.clock <= replica.horizons[partition].stable
             if !found.isStoredRecord, isPurged { continue }
             skipped.stale.insert(partition)

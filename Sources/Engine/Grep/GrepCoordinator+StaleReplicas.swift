@@ -4,8 +4,8 @@ import GrepvineDistCore
 /// (rule G4).
 extension GrepCoordinator {
     /// Schedules a retry for partitions whose live owners are all stale, since the missing writes
-    /// are usually in flight. Meanwhile a placeholder search holds back the merge, because these
-    /// partitions may contain earlier keys.
+    /// are usually in flight. Meanwhile a placeholder search holds back the other replicas' hits,
+    /// because results are in key order and these partitions may contain earlier keys.
     mutating func deferSearch(
         _ partitions: PartitionSet, after: Key?, attempts: SearchAttempts, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica

@@ -134,7 +134,8 @@ extension GrepCoordinator {
     ) -> String? {
         guard let cluster = context.topology?.clusterID else { return nil }
         var position = position
-        // The previous page may have ended within the same document.
+        // If the previous page ended within the same document, add the matching lines that earlier
+        // pages returned from it.
         if position.line > 0, let text = query.cursor,
             let start = try? GrepCursor(text, for: query, cluster: cluster).position,
             start.key == position.key

@@ -21,7 +21,8 @@ package struct GrepCoordinator {
     }
 
     var streams: [UInt64: CoordinatedGrep] = [:]
-    /// Maps the ID of each open replica search to the ID of its stream.
+    /// Maps the ID of each search that is open on a replica to the ID of the client's grep stream
+    /// that it belongs to.
     var streamIDBySearch: [UInt64: UInt64] = [:]
     var localSearches: [UInt64: LocalSearch] = [:]
     var hedging = GrepHedging()

@@ -5,8 +5,8 @@ import GrepvineTransport
 /// cluster ID, so any node can resume from it, and a modified or foreign cursor is rejected.
 package struct GrepCursor: Equatable {
     var position: GrepPosition
-    /// The first page's age filter as an absolute time. A relative age such as "one hour" would
-    /// shift between pages.
+    /// The query's maximum record age, converted to an absolute time for the first page. A relative
+    /// age such as "one hour" would shift between pages.
     var notBefore: WallTime?
 
     private static let format: UInt8 = 1

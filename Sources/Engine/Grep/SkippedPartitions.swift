@@ -7,8 +7,8 @@ struct SkippedPartitions: Equatable {
     /// Partitions in which the replica lacks a version that the query requires (rule G4), or may
     /// have missed writes.
     var stale = PartitionSet()
-    /// Keys with a required version for which the replica has no record at all. If no owner has a
-    /// record, the key counts as deleted.
+    /// Keys that the query requires at a minimum version, but of which the replica has no record at
+    /// all. If no owner has a record, the key counts as deleted.
     var missingKeys: [Key] = []
 
     var isEmpty: Bool { unavailable.isEmpty && stale.isEmpty }

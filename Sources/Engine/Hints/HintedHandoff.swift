@@ -156,8 +156,8 @@ extension HintedHandoff {
         _ context: inout NodeContext
     ) {
         guard let hint = targets[owner]?.inFlight[requestID]?.hint else { return }
-        // The hint is below the purge horizon, so the owners must reconcile the write among
-        // themselves (rule T3).
+        // The owner rejected the hint as too old: tombstones up to its timestamp may have been
+        // purged. Leave the write to anti-entropy among the owners (rule T3).
         if case .belowHorizon = reply { context.markDirty(hint.partition, at: owner) }
         update(owner) { target in
             switch reply {

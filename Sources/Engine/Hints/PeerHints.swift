@@ -40,7 +40,8 @@ struct PeerHints {
     var count: Int { queuedCount + inFlight.count }
     var bytes: Int { queuedBytes + inFlightBytes }
 
-    /// Queues a hint. Returns false and drops it if its partition has overflowed.
+    /// Queues a hint. Returns false and drops it if earlier hints for its partition were dropped at
+    /// the memory limit.
     mutating func add(_ hint: Hint) -> Bool {
         if !missed.contains(hint.partition) {
             missed.insert(hint.partition)
@@ -63,8 +64,8 @@ struct PeerHints {
         queuedBytes += queues[index].bytes - bytes
     }
 
-    /// Clears the backoff and the overflow set when the owner connects. Anti-entropy now repairs
-    /// the overflowed partitions.
+    /// Called when the owner connects. Resets the replay backoff, and accepts hints again for
+    /// partitions whose hints were dropped at the memory limit; anti-entropy now repairs those.
     mutating func resetAfterConnect() {
         overflowed = PartitionSet()
         resumeAt = .start
@@ -80,7 +81,8 @@ struct PeerHints {
         return best
     }
 
-    /// Drops the queued hints of a partition and marks it as overflowed.
+    /// Drops the queued hints of a partition to free memory, and marks the partition so that
+    /// further hints for it are dropped too.
     mutating func drop(_ partition: Partition) {
         counts.dropped += UInt64(removeHints(partition))
         overflowed.insert(partition)
@@ -138,7 +140,8 @@ struct PeerHints {
         inFlightBytes -= entry.hint.size
         counts.replayed += 1
         backoffInterval = HintSettings.minBackoff
-        // The owner has replied to every hint, so it has also received the earlier notification.
+        // The owner has replied to every hint, so it has also received the earlier message that
+        // listed the partitions in which it missed writes.
         if count == 0, isNotified { missed = PartitionSet() }
     }
 

@@ -18,8 +18,8 @@ package final class KeyVault {
     private let cluster: String
     package private(set) var ring: Keyring
     private var entries: [KeyID: KeyEntry]
-    /// The most recent keys received in envelopes, kept until the node decides whether to install
-    /// them.
+    /// Secret keys recently received in encrypted keyring messages, kept until the node decides
+    /// whether to install them.
     private var staged: [SecretKey] = []
     private static let maxStagedKeys = 8
     /// The next nonce. It only increases, so it never repeats within a boot; it starts at a random
@@ -139,8 +139,8 @@ extension KeyVault {
         staged = (staged.filter { !keys.contains($0) } + keys).suffix(Self.maxStagedKeys)
     }
 
-    /// Replaces the held keys with exactly those of `new`. Does nothing if one of them is neither
-    /// held nor staged.
+    /// Replaces the vault's secret keys with exactly those that `new` lists. Does nothing if one of
+    /// them is neither installed nor among the recently received keys.
     private func install(_ new: Keyring) {
         var next: [KeyID: KeyEntry] = [:]
         for id in new.keys {

@@ -5,7 +5,8 @@ package import GrepvineDistCore
 package enum KeyringEvent {
     /// An operator's keyring change; nil if no key of this node decrypts it.
     case changeDecrypted(KeyringChange?, RequestID)
-    /// A peer's keyring, whose secret keys are now staged in the vault; nil if decryption failed.
+    /// A peer's decrypted keyring; nil if decryption failed. The `KeyVault` holds its secret keys
+    /// until the node decides whether to install them.
     case offerDecrypted(Keyring?, from: NodeID, request: UInt64)
     /// This node's keyring, encrypted for sending to a peer.
     case offerEncrypted([UInt8], to: NodeID, request: UInt64)

@@ -8,7 +8,8 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
     var ring: Keyring?
     /// Whether the receiver should reply with its own keyring state.
     var wantsReply = false
-    /// Whether this message ends the exchange, so that the receiver must not respond with an offer.
+    /// Whether this message ends the exchange, so that the receiver must not respond by sending its
+    /// own keyring.
     var isFinal = false
 
     func encoded() -> [UInt8] {

@@ -97,7 +97,8 @@ extension KeyringSync {
         proceed(id, &context)
     }
 
-    /// Applies the request's change, or replies with the report, once the wait for peers is over.
+    /// Continues an operator's request once the wait for peers is over: applies its keyring change,
+    /// or replies with the keyring report if no change is left to apply.
     private mutating func proceed(_ id: UInt64, _ context: inout NodeContext) {
         guard let query = queries.removeValue(forKey: id), let ring else {
             return
@@ -210,8 +211,8 @@ extension KeyringSync {
             ])
     }
 
-    /// Sends this node's keyring state to a newly connected peer, and an offer if the peer is known
-    /// to be behind.
+    /// Sends this node's keyring version and key IDs to a newly connected peer, and the encrypted
+    /// keyring itself if the peer is known to have an older one.
     mutating func sendState(to peer: NodeID, _ context: inout NodeContext) {
         guard ring != nil else { return }
         _ = context.send(KeyringStateMessage(ring), context.nextID(), to: peer)

@@ -15,9 +15,10 @@ struct PendingFlush {
     var deadline: Instant
 }
 
-/// Coordinates FLUSHALL without writing tombstones (design decision 0035). A flush sets a stable
-/// purge horizon below which all owners agree that no records exist (rule T4). An owner that misses
-/// the flush learns the horizon from its peers later and then drops its records (rule T5).
+/// Coordinates FLUSHALL without writing tombstones (design decision 0035). A flush sets the purge
+/// horizon to a timestamp up to which all owners treat every record as deleted (rule T4). An owner
+/// that misses the flush learns that timestamp from its peers later and then drops its records
+/// (rule T5).
 struct FlushCoordinator {
     private var pending: [UInt64: PendingFlush] = [:]
 
@@ -66,7 +67,8 @@ struct FlushCoordinator {
             context.log(.warning, "flushed", ["members": .count(flush.acknowledged.count)])
             return context.reply(.atomic(.ok, .zero), to: flush.request)
         }
-        // The limit is above every timestamp of the latest millisecond and unique to this flush.
+        // Choose the timestamp to flush up to: later than all timestamps of the latest millisecond
+        // seen, and unique to this flush.
         let latest =
             max(context.clock.latest, HybridClock(context.now.wall)).wall + .milliseconds(1)
         let limit = HybridClock(latest).partialLimit(round: flushID)

@@ -38,8 +38,8 @@ package struct KeyspaceQueries {
         /// Set when no up-to-date owner is left, so that owners that may have missed writes are
         /// accepted.
         var allowsStale = false
-        /// Set when all owners have been tried. Unresponsive ones are retried and get until the
-        /// deadline.
+        /// Set for the last attempt, when all owners have been tried. Owners that timed out are
+        /// queried again and may take until the query's deadline.
         var isFinal = false
 
         init(deadline: Instant) { self.deadline = deadline }
@@ -214,8 +214,8 @@ extension KeyspaceQueries {
         return ScanCursor(hash, of: context.id, since: context.bootEpoch).number
     }
 
-    /// The owner whose hash order the cursor refers to, if it is reachable, has not restarted and
-    /// is not ruled out.
+    /// The owner that issued the cursor, whose position is valid only in that owner's key order.
+    /// Nil if that owner is unreachable, has restarted, is stale or has timed out.
     private func cursorOwner(
         of cursor: ScanCursor, _ attempt: RetryState, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
@@ -383,7 +383,7 @@ extension KeyspaceQueries {
         if query.waiting.isEmpty { finish(id, &context) }
     }
 
-    /// Converts the resume hash in a peer's reply into a client cursor.
+    /// Converts the key hash at which a peer's scan stopped into a SCAN cursor for the client.
     private func cursor(
         _ hash: UInt64, in partition: Partition, of peer: NodeID, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica

@@ -10,7 +10,8 @@ struct ScanCursor: Hashable {
     let partition: Partition
     /// Identifies the key order: a hash of the owner's node ID and boot epoch.
     let orderID: UInt64
-    /// The upper bits of the key hash within the partition; 0 is the start in every order.
+    /// Where to resume within the partition, as the upper bits of a key hash; 0 means the start of
+    /// the partition on any owner.
     let position: UInt64
 
     private static let positionBits: UInt64 = 31

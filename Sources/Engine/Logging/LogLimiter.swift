@@ -15,8 +15,8 @@ struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
 
     init(interval: Duration = .seconds(10)) { self.interval = interval }
 
-    /// Returns nil if this line must be suppressed, otherwise the number of lines about the subject
-    /// suppressed since the last one.
+    /// Returns nil if a log line about `subject` must be suppressed now, otherwise the number of
+    /// its lines suppressed since one was last logged.
     mutating func admit(_ subject: Subject, now: Instant) -> Int? {
         if let entry = recent[subject], now < entry.end {
             recent[subject]?.suppressed += 1

@@ -40,7 +40,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// flight.
     case watermark = 60
     case watermarkReply = 61
-    /// Tombstone GC: the three steps of a round that advances the purge horizon.
+    /// Tombstone GC: the three steps in which owners agree on a timestamp up to which tombstones
+    /// may be purged.
     case horizonPropose = 62
     case horizonAck = 63
     case horizonStable = 64

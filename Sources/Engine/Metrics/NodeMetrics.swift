@@ -67,7 +67,8 @@ package struct NodeMetrics: Sendable {
     package var atomicCommandRetries: UInt64 = 0
     /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
     package var outcomesRecovered: UInt64 = 0
-    /// Attempts to release a promise whose proposer had abandoned its round.
+    /// Attempts to release a Paxos promise on a key because its proposer appeared to have abandoned
+    /// the command.
     package var abandonedPromises: UInt64 = 0
     /// Transactions of other coordinators whose writes this node completed.
     package var transactionsRecovered: UInt64 = 0
@@ -88,7 +89,8 @@ package struct NodeMetrics: Sendable {
     package var tombstoneGC = TombstoneGCMetrics()
     package var grep = GrepMetrics()
     package var httpRequests: UInt64 = 0
-    /// Writes of the state file, and syncs of it and of its directory.
+    /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
+    /// of its directory.
     package var stateWrites: UInt64 = 0
     package var stateSyncs: UInt64 = 0
     /// Nil for a node without a data directory.

@@ -18,7 +18,8 @@ package struct PendingWork: Hashable, Sendable {
     package var exchanges = 0
     /// Partitions in which some owner may be missing writes.
     package var dirtyPartitions = 0
-    /// Rounds in progress that advance the purge horizon.
+    /// Tombstone GC rounds in progress, in which owners agree on a timestamp up to which tombstones
+    /// may be purged.
     package var tombstoneGCRounds = 0
     /// Greps that this node is coordinating.
     package var grepStreams = 0

@@ -63,8 +63,8 @@ extension ClockSync {
             let pending = self.pending[peer]?[index]
         else { return }
         self.pending[peer]?.removeFirst(index + 1)
-        // If all clocks were once ahead, valid timestamps may exceed the cluster time, so a
-        // starting node adopts the peer's latest timestamp too.
+        // A starting node also advances its hybrid logical clock to the peer's: if all wall clocks
+        // were once ahead, existing versions may be later than the cluster time.
         if !context.time.isKnown, message.reading.clusterTime != nil {
             context.clock.advance(timestamp)
         }

@@ -29,21 +29,23 @@ package struct ClusterTime: Sendable {
         var receivedAt: Instant
     }
 
-    /// Clocks that differ by at most this much agree. It is less than half of how far a version's
-    /// timestamp may be ahead (rule V3).
+    /// Two clocks count as agreeing if they differ by at most this much. This is less than half the
+    /// amount by which a version's timestamp may be in the future (rule V3).
     package static let tolerance = Duration.milliseconds(200)
     /// How long a majority must show a different time before the node adopts it. A single node
     /// waits longer, because no peer can confirm the change.
     package static let confirmationPeriod = Duration.seconds(10)
     package static let singleNodeConfirmationPeriod = Duration.seconds(60)
-    /// Older readings are ignored, because the peer's clock may have been stepped since.
+    /// A peer's clock reading is ignored once it is older than this, because the clock may have
+    /// been stepped since.
     private static let maxReadingAge = Duration.seconds(60)
 
     /// The local wall clock minus the monotonic clock, in nanoseconds.
     private var localOffset: Int64
     /// Cluster time minus the monotonic clock, in nanoseconds.
     private var offset: Int64
-    /// The clock offset at the latest agreement, which bounds how far local drift is followed.
+    /// Cluster time minus the monotonic clock when a time was last adopted, in nanoseconds. The
+    /// local wall clock is followed only while its offset stays within `tolerance` of this.
     private var anchor: Int64
     private var followsLocalClock = true
     private var peers: [NodeID: PeerClock] = [:]

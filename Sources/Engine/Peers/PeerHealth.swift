@@ -24,7 +24,8 @@ package struct PeerHealth: Hashable, Sendable {
     private var backoff = Self.minBackoff
     private var openUntil: Instant?
 
-    /// Whether the backoff is still running, during which the peer is tried last.
+    /// Whether the circuit breaker's backoff after repeated timeouts is still running. Until it
+    /// ends, the peer is tried last.
     package func isAvoided(at now: Instant) -> Bool { openUntil.map { now < $0 } ?? false }
 
     /// Whether the breaker is open or half-open (waiting for a trial request to succeed).
@@ -54,8 +55,9 @@ package struct PeerHealth: Hashable, Sendable {
         return true
     }
 
-    /// Sort key among reachable peers, lowest first: by latency bucket, with avoided peers last.
-    /// Buckets keep small latency differences from overriding the topology's preference order.
+    /// Sort key among reachable peers, lowest first: by latency in power-of-two buckets, with peers
+    /// in circuit-breaker backoff last. Buckets keep small latency differences from overriding the
+    /// topology's preference order.
     func rank(at now: Instant) -> Int { (isAvoided(at: now) ? 64 : 0) + latencyBucket }
 }
 

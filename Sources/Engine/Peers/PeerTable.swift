@@ -15,7 +15,7 @@ package struct PeerTable {
         return all[index]
     }
 
-    /// Whether the peer is connected and not dead or departed. Requests to other peers fail
+    /// Whether the peer is connected and not dead or departed. Requests to an unreachable peer fail
     /// immediately (rule W5).
     func isReachable(_ id: NodeID) -> Bool {
         position(of: id).map { all[$0].isReachable } ?? false
@@ -84,7 +84,7 @@ package struct PeerState {
     /// Latency and circuit-breaker state of requests to the peer. Never gossiped.
     package internal(set) var health = PeerHealth()
 
-    /// Whether the peer is connected and not dead or departed. Requests to other peers fail
+    /// Whether the peer is connected and not dead or departed. Requests to an unreachable peer fail
     /// immediately (rule W5).
     var isReachable: Bool { isConnected && liveness != .dead && liveness != .left }
 }

@@ -20,7 +20,8 @@ package struct Checkpoint: Hashable, Sendable {
     package var metadataRecords: [[UInt8]]
     /// Metadata records in the log with a higher sequence number are newer than the checkpoint.
     package var metadataSequence: UInt64
-    /// The dead-record bitmap of every segment that existed, by serial number.
+    /// For every log segment that existed, a bitmap of its records that are no longer live, by the
+    /// segment's serial number.
     package var deadRecords: [UInt64: [UInt64]]
     /// Segments with this serial number or a higher one are newer than the checkpoint.
     package var nextSerial: UInt64

@@ -9,20 +9,23 @@ struct PersistenceState {
     private(set) var isIntact = false
     /// If `isIntact`, an upper bound on the timestamps that previous boots stored.
     private(set) var restoredClock = HybridClock(rawValue: 0)
-    /// Overwritten versions are not recorded yet, because the node does not know the time.
+    /// Whether the store has yet to start its history of overwritten versions after a restart,
+    /// because the node does not know the cluster time.
     var lacksHistory = false
-    /// The number of metadata records and partition resets so far.
+    /// A sequence number that advances with each metadata record logged and each partition reset (a
+    /// drop of its records). It shows which of them a checkpoint covers.
     private var metadataSequence: UInt64 = 0
     private var hasLoggedEvictions = false
-    /// Partitions that were reset since the last checkpoint, with `metadataSequence` at the time.
-    /// Their horizons are not logged until the next checkpoint, because a restart would load the
-    /// dropped records.
+    /// Partitions whose records were dropped since the last checkpoint, with `metadataSequence` at
+    /// the time. Their new purge horizons are not logged until the next checkpoint, because until
+    /// then a restart would load the dropped records again.
     private var resets: [Partition: UInt64] = [:]
     /// The latest timestamp that was logged.
     private var loggedClock = HybridClock(rawValue: 0)
-    /// Flushes whose replies wait for a checkpoint.
+    /// FLUSHALL requests whose replies wait until a checkpoint is on disk.
     private var flushes: [(number: UInt64, peer: NodeID, metadataSequence: UInt64)] = []
-    /// `metadataSequence` at the last checkpoint, and whether the replica was complete then.
+    /// `metadataSequence` at the last checkpoint, and whether the replica then had every write that
+    /// it had acknowledged.
     private var checkpointSequence: UInt64 = 0
     private var wasComplete = false
 }
@@ -145,19 +148,22 @@ extension PersistenceState {
         store.hasEvicted && !hasLoggedEvictions
     }
 
-    /// Logs the first eviction, and the horizons that have changed.
+    /// Appends to the write-ahead log a marker that values have been evicted (once), and the purge
+    /// horizons that have changed.
     mutating func appendChanges(of horizons: inout HorizonTable, to store: inout RecordStore) {
         if hasUnloggedEvictions(store) { hasLoggedEvictions = append(.evictions, to: &store) }
         guard !horizons.unpersisted.isEmpty else { return }
         let changed = horizons.unpersisted.filter { resets[$0] == nil }
         for partition in changed.sorted(by: { $0.number < $1.number }) {
-            // If the log is full, the next call retries. A lost horizon costs a partition copy.
+            // If the log is full, the next call retries. If the node restarts before the purge
+            // horizon is logged, it may have to copy the partition from the other owners again.
             guard append(.horizon(horizons.entry(of: partition)), to: &store) else { return }
             horizons.markPersisted(partition)
         }
     }
 
-    /// Logs the latest timestamp if it is further ahead than a restarted node would assume.
+    /// Appends the highest timestamp seen to the write-ahead log, if it is further ahead of the
+    /// wall clock than the skew that a restarted node allows for.
     mutating func appendClock(to store: inout RecordStore, _ context: borrowing NodeContext) {
         let latest = context.clock.latest
         guard store.segmentLog != nil, latest.wall > loggedClock.wall,
@@ -182,7 +188,8 @@ extension PersistenceState {
     /// Whether the checkpoint on disk is out of date.
     func wantsCheckpoint(isComplete: Bool) -> Bool { !resets.isEmpty || wasComplete != isComplete }
 
-    /// Whether a reply waits for a checkpoint, or the one on disk wrongly claims completeness.
+    /// Whether a checkpoint is urgent: a FLUSHALL reply waits for one, or the one on disk wrongly
+    /// claims that the replica has every write that it acknowledged.
     func needsCheckpoint(isComplete: Bool) -> Bool {
         (wasComplete && !isComplete)
             || flushes.contains { $0.metadataSequence > checkpointSequence }
@@ -204,7 +211,9 @@ extension PersistenceState {
             deadRecords: store.deadRecords.mapValues(\.words), nextSerial: store.nextSerial)
     }
 
-    /// Completes the resets and flushes covered by the checkpoint taken at `metadataSequence`.
+    /// Called when the checkpoint taken at `metadataSequence` is on disk. Stops tracking the
+    /// partition resets that it covers, and reports the FLUSHALL requests that it covers as
+    /// persisted.
     mutating func checkpointWasWritten(_ metadataSequence: UInt64, _ context: inout NodeContext) {
         resets = resets.filter { $0.value > metadataSequence }
         for flush in flushes where flush.metadataSequence <= metadataSequence {

@@ -9,7 +9,8 @@ extension PubSub {
     /// notifications. A non-empty payload requests write events as well as deletions and
     /// expirations.
     private static let interestChannel = Array("\0keys".utf8)
-    /// How long peers honour an announcement, and how often it is repeated.
+    /// How long peers honour a node's announcement that it has subscribers to keyspace
+    /// notifications, and how often the node repeats it.
     private static let interestTTL = Duration.seconds(15)
     private static let interestInterval = Duration.seconds(5)
 
@@ -54,8 +55,8 @@ extension PubSub {
         return max(subscriptions.keyEventFilter, others)
     }
 
-    /// Publishes the keyspace events collected since the last call. Every owner collects them, but
-    /// only the partition's master publishes them.
+    /// Publishes the keyspace events collected since the last call. Every owner of a key collects
+    /// them, but only one publishes them: the owner that Redis Cluster clients see as the master.
     mutating func publishKeyEvents(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         announceInterest(&context)
         guard replica.store.keyspaceEvents.filter > .none else { return }

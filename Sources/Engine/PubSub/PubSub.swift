@@ -19,7 +19,8 @@ package struct PubSub {
     private var nextInvalidation = Instant.start
     /// When this node next announces its interest in keyspace notifications.
     var nextInterestAnnouncement = Instant.start
-    /// Until when peers are interested in any keyspace notifications, and in write notifications.
+    /// Until when some peer is assumed to have subscribers to keyspace notifications: to any
+    /// events, and to write events.
     var peerInterestUntil = Instant.start
     var peerWriteInterestUntil = Instant.start
 

@@ -45,7 +45,7 @@ struct PullMessage: DecodedMessage, Equatable {
 }
 
 /// The eviction history of one partition: key hashes, each with the timestamp up to which that key
-/// was evicted, and a floor up to which any key may have been evicted.
+/// was evicted. Up to the timestamp `floor`, any key may have been evicted, listed or not.
 struct EvictionList {
     var floor = HybridClock(rawValue: 0)
     var entries: [(name: UInt64, clock: HybridClock)] = []

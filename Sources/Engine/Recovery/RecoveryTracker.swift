@@ -24,7 +24,8 @@ package struct RecoveryTracker: Sendable {
     /// The peers that one partition was reconciled with, as bit masks over its owner list.
     private struct ReconciledPeers {
         var reconciled: UInt64 = 0
-        /// The subset of `reconciled` that was in sync at the time.
+        /// The peers in `reconciled` that were not themselves recovering when their data was
+        /// copied.
         var inSync: UInt64 = 0
     }
 

@@ -70,8 +70,8 @@ struct ReplicaRecovery {
         return task
     }
 
-    /// Cancels the running pulls of a partition that was reset, because the pages merged so far
-    /// have been dropped.
+    /// Cancels the running copies of a partition whose local records have just been dropped, since
+    /// the pages merged so far are gone too.
     mutating func cancelPulls(_ partition: Partition) {
         active = active.filter { $0.value.partition != partition }
     }
@@ -126,7 +126,8 @@ extension ReplicaRecovery {
     mutating func resume(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         guard replica.recoveringCount > 0 else { return }
         nextRetry = min(nextRetry, context.now.instant + context.configuration.repair.interval)
-        // Try again as soon as a copy can complete the recovery.
+        // A partition copy completes the recovery only if it starts after `previousBootDeadline`,
+        // so try again at that time.
         if context.now.instant < previousBootDeadline {
             context.timers.add(.recovery, due: previousBootDeadline)
         }
@@ -195,8 +196,9 @@ extension ReplicaRecovery {
             _ = context.send(.pullReply, request, body, to: peer)
             return
         }
-        // Resolve open transactions first: the recovering replica has lost its intents. The peer
-        // retries the request.
+        // Serve no page while a transaction on this partition is unresolved: the recovering peer
+        // has lost the transaction's locks (intents) and could miss its writes. The peer retries
+        // the request.
         let timeouts = context.timeouts
         if replica.promises.hasUnresolvedTransaction(
             message.partition, after: context.now.instant - timeouts.operation * 3,
@@ -263,8 +265,8 @@ extension ReplicaRecovery {
         if message.status != .notOwner {
             recordPeerState(peer, isPeerInSync: !message.isRecovering)
         }
-        // The peer's horizon reset the partition, which invalidates earlier pages and the digest
-        // that was compared.
+        // Adopting the peer's purge horizon can drop this node's records of the partition. The
+        // pages copied so far and the digest that was compared are then invalid, so start again.
         if replica.adoptHorizon(message.horizon, of: pull.partition, &context) {
             return startPulls(&context, replica)
         }
@@ -308,8 +310,9 @@ extension ReplicaRecovery {
             holding: message.status == .page ? pull.keyHashes : nil)
     }
 
-    /// Records that all of the peer's records of a partition have been merged. A pull that started
-    /// before `previousBootDeadline` does not count and must be repeated.
+    /// Records that all of the peer's records of a partition have been merged. A copy that started
+    /// while writes of this node's previous boot could still complete (before
+    /// `previousBootDeadline`) does not count and must be repeated.
     private mutating func completePull(
         _ pull: PartitionPull, isPeerInSync: Bool, _ context: inout NodeContext,
         _ replica: inout LocalReplica

@@ -23,7 +23,8 @@ package struct DirectClientHandler {
 
     /// Executes the requests of a frame synchronously and appends the replies to `output`.
     ///
-    /// - Parameter completed: the count at which an earlier call for this frame paused.
+    /// - Parameter completed: how many of the frame's requests an earlier call served before it
+    ///   paused.
     func handle(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after completed: Int,
         output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica

@@ -5,8 +5,9 @@ import GrepvineGossip
 extension LocalReplica {
     private static let maxSilence = Duration.seconds(1)
 
-    /// Moves the context's time to `next`. A node wakes ten times a second, so a gap that is long
-    /// enough for peers to retry means that it was paused and may have missed writes.
+    /// Advances the node's current time to `next`. A node wakes ten times a second, so a jump that
+    /// is long enough for peers to retry their requests means that the process was paused and may
+    /// have missed writes.
     mutating func advance(to next: EventTime, _ context: inout NodeContext) {
         guard next != context.now else { return }
         let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))

@@ -90,7 +90,8 @@ extension LocalReplica {
     }
 
     /// Writes the only replica of a key in a multi-node cluster. Other nodes can run atomic
-    /// commands on the key, so the record goes through the usual horizon and promise checks.
+    /// commands on the key, so the record is checked as usual against Paxos promises and the
+    /// tombstone purge horizon.
     private mutating func writeSingleReplica(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
         value: UnsafeRawBufferPointer, expiry: WallTime?, _ context: inout NodeContext

@@ -31,10 +31,10 @@ extension LocalReplica {
         record[end - 1] ^= 1
     }
 
-    /// Merges a write that this node coordinates and whose local merge was deferred until other
-    /// owners had accepted it. Its version was above all local versions when assigned, so any newer
-    /// version arrived later. The write then counts as applied and overwritten, unless an atomic
-    /// command may have read the key in between (rule W2).
+    /// Stores a write that this node coordinates, after the other owners have accepted it. Its
+    /// version was above all local versions when assigned, so a newer stored version must have
+    /// arrived later. In that case the write counts as applied and then overwritten, unless an
+    /// atomic command may have read the key in between (rule W2).
     mutating func mergeOwn(_ record: RecordView, _ hash: KeyHash, _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
@@ -61,13 +61,14 @@ extension LocalReplica {
         case true?:
             partitions.countsForQuorum(record.partition) ? .accepted : .acceptedWhileRecovering
         case false?: .superseded(newer)
-        // A single node has seen every write itself.
+        // The store's history does not show whether it ever held this version. In a one-node
+        // cluster it cannot have, because no other node could have sent it the write.
         case nil: context.isSoleOwner ? .superseded(newer) : .supersededMayHaveHeld(newer)
         }
     }
 
-    /// Returns the reply to a write that is rejected because its timestamp is at or below `limit`,
-    /// a purge horizon or an eviction limit.
+    /// Returns the reply to a write that is rejected as too old: its timestamp is at or below
+    /// `limit`, up to which tombstones may have been purged or the key may have been evicted.
     func belowLimitReply(
         _ record: RecordView, upTo limit: HybridClock, _ context: borrowing NodeContext
     )
@@ -89,8 +90,8 @@ extension LocalReplica {
             ["partition": .count(record.partition.number), "version": .of(record.version)])
     }
 
-    /// Returns the reply to a write below the purge horizon whose version is not the stored one
-    /// (rule T2).
+    /// Returns the reply to a write that is too old to accept, because tombstones up to its
+    /// timestamp may have been purged, and whose version is not already stored (rule T2).
     func belowHorizonReply(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {

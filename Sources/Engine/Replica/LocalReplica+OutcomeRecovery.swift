@@ -34,9 +34,10 @@ extension LocalReplica {
         return stored == version ? true : store.wasStored(version)
     }
 
-    /// Caches the replies to forwarded commands that a proposer sends along with their resulting
-    /// record. Returns a rejection if one of the commands has been revoked by an outcome query and
-    /// the record is not known to have been stored here, since the command may be executed again.
+    /// Caches the replies to forwarded atomic commands, which a proposer sends along with the
+    /// record that they produced. Returns a rejection of the record if a forwarding node has
+    /// revoked one of the commands, and so may execute it again, unless the record is known to have
+    /// been stored here already.
     mutating func cacheReplies(
         _ replies: UnsafeRawBufferPointer, of record: RecordView, _ context: borrowing NodeContext
     ) -> WriteCoordinator.Reply? {

@@ -53,8 +53,9 @@ extension LocalReplica {
         _ context: borrowing NodeContext
     ) -> ReplicaReadReply {
         let isRecovering = !partitions.countsForQuorum(partition)
-        // A later stable point overrides an eviction, because the owners may since have deleted and
-        // purged a newer value.
+        // Report the key as evicted only if the eviction is at least as recent as its tombstone or,
+        // without one, as the last tombstone purge (`stable`). Otherwise the owners may since have
+        // deleted a newer value and purged its tombstone.
         if record?.isTombstone ?? true, let limit = store.evictionLimit(of: key, partition),
             limit >= record?.clock ?? horizons[partition].stable,
             context.configuration.plantedBug != .forgottenEvictions

@@ -18,14 +18,16 @@ package struct LocalReplica: ~Copyable {
     /// Keys that blocked clients of this node wait for, as in BLPOP.
     private(set) var blockedKeys: Set<KeyHash> = []
 
-    // These three do not depend on the records, and keep their own invariants in private fields.
+    // `partitions`, `replyCache` and `spareBatch` may be changed from other files: they do not
+    // depend on the records, and keep their own invariants in private fields.
     var partitions = PartitionStates()
-    /// Replies to forwarded commands, saved for outcome recovery (rule C6).
+    /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
+    /// the proposer fails (rule C6).
     var replyCache: ReplyCache
     /// A buffer that is reused for each batched frame.
     var spareBatch = FrameBatch()
 
-    /// Never set; see `NodeContext.forceAddressOnly`.
+    /// Always nil. Works around very slow compilation; see `NodeContext.forceAddressOnly`.
     private let forceAddressOnly: (any Sendable)? = nil
 
     init(store: consuming RecordStore, log: (any SegmentLog)?, timeouts: NodeTimeouts) {
@@ -60,9 +62,10 @@ extension LocalReplica {
             if !blockedKeys.isEmpty, !record.isTombstone, blockedKeys.contains(hash) {
                 context.events.append(.awaitedKeyWritten(hash))
             }
-            // A later atomic command's write also ends the promise, however it arrives. Its result
-            // does not include the promised command, so that command's write must not be
-            // acknowledged as applied and overwritten.
+            // A Paxos promise ends with the promised command's write, or with a later atomic
+            // command's write, however that arrives. The later command did not see the promised
+            // one, whose write must therefore not be acknowledged afterwards as applied and
+            // overwritten.
             if let promise,
                 promise == record.version || ballot == record.version
                     || promise < record.version && record.version.isReadModifyWrite
@@ -81,21 +84,25 @@ extension LocalReplica {
         case .conflictingValue:
             reportVersionReuse(record, &context)
             return .refused(.badRequest)
-        // A version at least as new was evicted here, so the write needs no hint.
+        // This replica has evicted a version of the key that is at least as new, so it does not
+        // need this write, not even later as a hint.
         case .evicted(let limit): return belowLimitReply(record, upTo: limit, context)
         case .superseded(let version):
             return context.configuration.plantedBug == .countSupersededAsAck
                 ? .accepted : supersededReply(record, by: version, context)
         case .overloaded:
             context.metrics.overloaded += 1
-            // Other owners may accept this write after their next comparison with this node, hence
-            // the delay.
+            // This replica now lacks the write. Other owners may accept it only after their next
+            // anti-entropy comparison with this node, so comparisons within the grace period do not
+            // count as catching up.
             markBehind(record.partition, delay: context.configuration.repair.gracePeriod, context)
             return .overloaded
         }
     }
 
-    /// Turns the rejection of this node's own delayed write into an ack where `mergeOwn` allows.
+    /// Handles a write that this node coordinates and stores last, if a newer version has arrived
+    /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
+    /// the partition is recovering or an atomic command may have read the key in between.
     mutating func resolveOwnWrite(
         _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash
     ) -> WriteCoordinator.Reply {
@@ -149,8 +156,8 @@ extension LocalReplica {
         }
     }
 
-    /// Stores a value under a new version. The node must be the only member of its cluster, so that
-    /// no horizon or promise of another node has to be checked.
+    /// Stores a value under a new version, without checking purge horizons or Paxos promises. The
+    /// node must be the only member of its cluster.
     @inline(__always)
     mutating func mergeAsSoleOwner(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, value: UnsafeRawBufferPointer,
@@ -161,7 +168,8 @@ extension LocalReplica {
             expiry: expiry, contentType: .bytes, value: value)
     }
 
-    /// Sets the keys whose writes raise `InternalEvent.arrived`.
+    /// Sets the keys that blocked clients wait for, as in BLPOP. A write to one of them raises
+    /// `InternalEvent.awaitedKeyWritten`.
     mutating func watchBlockedKeys(_ keys: Set<KeyHash>) { blockedKeys = keys }
 
     mutating func watchBlockedKeys(also keys: Set<KeyHash>) { blockedKeys.formUnion(keys) }
@@ -169,8 +177,9 @@ extension LocalReplica {
 
 // Purge horizons.
 extension LocalReplica {
-    /// Drops everything that this replica knows about a partition up to `limit`: it moves the
-    /// horizon there, drops the records and the eviction history, and requires a checkpoint.
+    /// Drops everything that this replica knows about a partition up to the timestamp `limit`: it
+    /// raises the purge horizon to `limit`, drops the records and the eviction history, and
+    /// requires a checkpoint.
     ///
     /// - Parameter evenIfEmpty: if false and there was no record to drop, only the horizon moves.
     /// - Returns: false if only the horizon moved.
@@ -185,10 +194,10 @@ extension LocalReplica {
         return true
     }
 
-    /// Resets all owned partitions for FLUSHALL.
+    /// Drops the records of all owned partitions up to `limit`, for FLUSHALL.
     ///
-    /// - Returns: true if the flush is complete. Otherwise `InternalEvent.flushed` follows when the
-    ///   next checkpoint is on disk.
+    /// - Returns: true if the flush is complete. Otherwise `InternalEvent.flushPersisted` follows
+    ///   when the next checkpoint is on disk.
     mutating func flush(
         upTo limit: HybridClock, _ number: UInt64, for peer: NodeID,
         _ context: borrowing NodeContext
@@ -201,7 +210,8 @@ extension LocalReplica {
         return !isPersistent
     }
 
-    /// Raises the horizon for a purge round, then returns the digest of the records below it.
+    /// Joins a round of tombstone GC: rejects writes with timestamps up to `limit` from now on,
+    /// then returns the digest of the records up to `limit`.
     mutating func joinPurgeRound(for partition: Partition, upTo limit: HybridClock)
         -> PartitionDigest
     {
@@ -214,20 +224,21 @@ extension LocalReplica {
         horizons.raise(partition, to: limit)
     }
 
-    /// Purges the tombstones up to `limit` and returns their number; nil if this replica did not
-    /// take part in the round that agreed on `limit`.
+    /// Purges the tombstones with timestamps up to `limit` and returns their number; nil if this
+    /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
     mutating func purge(_ partition: Partition, upTo limit: HybridClock) -> Int? {
         horizons.markStable(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
     }
 
-    /// Sets a horizon as if it had been read from a checkpoint, without touching any record.
+    /// Sets a partition's tombstone purge horizon as if it had been read from a checkpoint, without
+    /// touching any record.
     mutating func restoreHorizon(_ entry: HorizonTable.Entry) { horizons.restore(entry) }
 }
 
 // Promises.
 extension LocalReplica {
-    /// Makes a promise and logs it. Returns false if a higher ballot was promised or the log is
-    /// full.
+    /// Makes a Paxos promise and appends it to the write-ahead log. Returns false if a higher
+    /// ballot was promised or the log is full.
     mutating func recordPromise(
         _ promise: PromiseMessage, on key: Key, _ hash: KeyHash, _ context: borrowing NodeContext
     ) -> Bool {
@@ -249,7 +260,8 @@ extension LocalReplica {
         promises.release(ballot, of: hash)
     }
 
-    /// Detaches the intents of a transaction whose outcome is known.
+    /// Turns the key locks (intents) of a transaction whose outcome is known into ordinary Paxos
+    /// promises, which are then resolved as abandoned.
     mutating func freeIntents(of transaction: CommitRecord.ID) {
         promises.clearIntents(of: transaction)
     }
@@ -390,8 +402,9 @@ extension LocalReplica {
         startHistory(after: HybridClock(present + VersionClock.tolerance))
     }
 
-    /// Starts recording overwritten versions and replies to atomic commands, which other owners and
-    /// coordinators may query. Both histories are incomplete for timestamps up to `start`.
+    /// Starts two histories that other nodes may query: the versions that were overwritten here,
+    /// and the replies to forwarded atomic commands. Both are incomplete for timestamps up to
+    /// `start`.
     mutating func startHistory(after start: HybridClock) {
         store.enableVersionHistory(after: start)
         replyCache.begin(after: start)

@@ -10,7 +10,8 @@ struct MissedWrites {
     private struct Gap {
         /// Any missing write was acknowledged before this time.
         var end: Instant
-        /// The owners that this replica has matched since `end`.
+        /// The other owners whose copy of the partition an anti-entropy comparison has found equal
+        /// to this replica's since the gap ended.
         var matchedOwners: [NodeID] = []
     }
 

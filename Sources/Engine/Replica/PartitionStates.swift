@@ -89,7 +89,8 @@ extension PartitionStates {
     /// Returns true if a comparison with the other owners is due, and schedules the next one.
     mutating func takeDueComparison(now: Instant) -> Bool { missed.takeDueComparison(now: now) }
 
-    /// Records that the node is isolated now, and returns for how long it has been.
+    /// Records that the node still cannot reach a majority of the other owners, and returns how
+    /// long that has lasted.
     mutating func continueIsolation(now: Instant) -> Duration {
         let since = isolatedSince ?? now
         isolatedSince = since

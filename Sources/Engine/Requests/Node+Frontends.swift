@@ -24,8 +24,8 @@ extension Node {
                 setting: key, hash, to: value, expiry: expiry, level: level, id, &context)
     }
 
-    /// Starts a transaction. It ends with an `.atomic` response or a failure, or with an effect
-    /// that requests the keys matching a pattern.
+    /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
+    /// keys that match a pattern, with an effect that asks the runtime to list them.
     package mutating func run(_ transaction: Transaction, _ request: RequestID) {
         guard context.topology != nil else {
             return context.reply(.failure(notReadyFailure), to: request)

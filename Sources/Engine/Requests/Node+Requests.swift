@@ -22,14 +22,16 @@ extension Node {
         start(request, id, after: .zero, until: end)
     }
 
-    /// Starts the queued requests whose predecessor on the same connection and key has its reply.
+    /// Starts the queued requests that no longer have to wait, because the previous request on the
+    /// same connection and key has been replied to.
     mutating func startQueuedRequests() {
         while let (next, written) = context.replies.order.takeReady() {
             guard context.now.instant < next.deadline else {
                 context.reply(.failure(Self.queueTimeout), to: next.id)
                 continue
             }
-            // `written` matters only at ONE: a quorum read never returns an older version.
+            // `written` is the newest version that this connection wrote to the key. Only a read at
+            // ONE needs it: a quorum read never returns an older version.
             start(next.request, next.id, after: written, until: next.deadline)
             dispatchEvents()
         }
@@ -167,9 +169,9 @@ extension Node {
     }
 
     /// Whether a SET must read the key first, to choose a version above the stored one. This
-    /// applies if this node is not an owner and an owner is unreachable. After a conflict, the
-    /// coordinator could then not prove that no read has returned the first version, which a retry
-    /// with a new version requires (rule W2).
+    /// applies if this node is not an owner and an owner is unreachable. A SET whose version turned
+    /// out too low could then not be retried with a new one, because that requires proof that no
+    /// read has returned the first version (rule W2).
     private func needsReadBeforeWrite(_ key: Key, _ level: Consistency) -> Bool {
         let partition = Partition(of: key)
         guard level != .one, !context.isOwner(of: partition), let topology = context.topology else {
@@ -227,8 +229,9 @@ extension Node {
     private static let chaosDisabled = Failure(
         .notEnabled, "chaos is off: start the node with --enable-chaos")
 
-    /// The stored expiry may have changed since the first attempt, and one version must always
-    /// identify the same record (rule V2).
+    /// The failure for a retry under an earlier version that asks to keep the key's expiry. That
+    /// expiry may have changed since the first attempt, and one version must always identify the
+    /// same record (rule V2).
     private static let retryKeepsExpiry = Failure(
         .badRequest,
         "a retry under the same version cannot preserve the expiry: send a new write instead")

@@ -1,7 +1,8 @@
 package import GrepvineDistCore
 
-/// The tombstone GC state of one partition on one replica: its purge horizon and its stable point
-/// (rules T2–T4).
+/// The tombstone GC state of one partition on one replica: the timestamp up to which writes are
+/// rejected (the purge horizon), and the one up to which tombstones may have been purged (the
+/// stable point) (rules T2–T4).
 package struct PurgeHorizon: Hashable, Sendable {
     /// The purge horizon. Writes with a timestamp at or below it are rejected, except for copies
     /// from another replica that enforces the same horizon.
@@ -19,13 +20,14 @@ package struct PurgeHorizon: Hashable, Sendable {
         limit: HybridClock(rawValue: 0), stable: HybridClock(rawValue: 0))
 }
 
-/// Encoding of the kind of a tombstone GC round in its limit timestamp. The logical counter is 0
-/// for a full round, in which all owners take part. For a partial round, which excludes an owner,
-/// it is non-zero and identifies the round (rule T5).
+/// The timestamp up to which a tombstone GC round purges also encodes the kind of round. Its
+/// logical counter is 0 for a full round, in which all owners take part. For a partial round, which
+/// excludes an owner, the counter is non-zero and identifies the round (rule T5).
 extension HybridClock {
     package var isFullRoundLimit: Bool { rawValue & 0xffff == 0 }
 
-    /// Returns the limit for a partial round, in the same millisecond as this timestamp.
+    /// Returns the timestamp up to which a partial GC round (one that excludes an owner) purges:
+    /// this timestamp's millisecond, with a non-zero logical counter derived from `number`.
     package func partialLimit(round number: UInt64) -> HybridClock {
         HybridClock(rawValue: rawValue & ~0xffff | (1 + number % 0xffff))
     }
@@ -35,12 +37,14 @@ extension HybridClock {
 /// that loses its data also loses its horizons.
 package struct HorizonTable: Sendable {
     private var horizons = [PurgeHorizon](repeating: .none, count: Partition.count)
-    /// Per partition, the highest limit up to which this node has reported its data to a full GC
-    /// round while in sync. Agreement up to that limit therefore includes this node.
+    /// Per partition, the highest timestamp up to which this node, while in sync, has reported its
+    /// data to a GC round of all owners. An agreement to purge up to that timestamp therefore
+    /// includes this node.
     private var reportedUpTo = [HybridClock](
         repeating: HybridClock(rawValue: 0), count: Partition.count)
-    /// Per partition, the limit of the latest partial round that this node joined. Only that exact
-    /// round is valid, because an excluded owner may have reported a higher limit in another round.
+    /// Per partition, the purge timestamp of the latest partial GC round (one that excludes an
+    /// owner) that this node joined. Only an agreement on exactly this timestamp is known to
+    /// include this node, because it may have been the owner excluded from any other partial round.
     private var lastPartialRound = [HybridClock](
         repeating: HybridClock(rawValue: 0), count: Partition.count)
 
@@ -127,9 +131,9 @@ package struct HorizonTable: Sendable {
         }
     }
 
-    /// Advances the stable point after a GC round found that its replicas hold identical data up to
-    /// `limit`. Returns false and changes nothing if this node did not take part with its current
-    /// data.
+    /// Records that tombstones up to `limit` may be purged, after a GC round found that its
+    /// replicas hold identical data up to that timestamp. Returns false and changes nothing if this
+    /// node did not take part with its current data.
     package mutating func markStable(_ partition: Partition, upTo limit: HybridClock) -> Bool {
         let number = Int(partition.number)
         guard
@@ -144,13 +148,14 @@ package struct HorizonTable: Sendable {
         return true
     }
 
-    /// Sets the horizon and the stable point to at least `limit` for a partition that has no local
-    /// data up to `limit`. Such data is then accepted only from replicas that are at least as far
-    /// ahead.
+    /// Treats a partition that has no local data up to the timestamp `limit` as purged up to there.
+    /// Records that old are then accepted only from replicas whose tombstone GC has advanced at
+    /// least as far.
     package mutating func reset(_ partition: Partition, above limit: HybridClock) {
         let number = Int(partition.number)
         if limit > horizons[number].stable {
-            // The node no longer has the data that it reported in earlier rounds.
+            // Forget which tombstone GC rounds this node took part in: it no longer has the data
+            // that it reported in them.
             (reportedUpTo[number], lastPartialRound[number]) = (
                 HybridClock(rawValue: 0), HybridClock(rawValue: 0)
             )
@@ -162,9 +167,10 @@ package struct HorizonTable: Sendable {
     /// Whether to accept a record with timestamp `clock` from a replica whose GC state was
     /// `sender`.
     ///
-    /// A record at or below the stable point is accepted only if the sender's stable point is at
-    /// least as high, so that a purged tombstone cannot let a deleted value reappear. Between the
-    /// stable point and the horizon, the sender must have the same horizon or be stable up to it.
+    /// Tombstones up to `stable` may have been purged here. A record that old is accepted only if
+    /// the sender's `stable` is at least as high, so that a deleted value cannot reappear. For a
+    /// newer record that is still at or below the purge horizon, the sender must have the same
+    /// horizon, or a `stable` that has reached it.
     package func admits(
         _ clock: HybridClock, of partition: Partition, from sender: PurgeHorizon
     ) -> Bool {

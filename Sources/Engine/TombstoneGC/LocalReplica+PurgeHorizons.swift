@@ -21,12 +21,12 @@ extension LocalReplica {
         }
     }
 
-    /// Raises the local purge horizon to a peer's. If the peer has a stable point from a round that
-    /// this replica did not take part in, the replica was excluded or has lost its data since. Its
-    /// records up to that point may have been deleted elsewhere, so it drops them and recovers the
-    /// partition.
+    /// Raises the local purge horizon to a peer's. If the peer has purged tombstones in a GC round
+    /// that this replica did not take part in, the replica was excluded or has lost its data since.
+    /// Its records from before that purge may have been deleted elsewhere, so it drops them and
+    /// recovers the partition.
     ///
-    /// - Returns: true if the partition was reset.
+    /// - Returns: true if the partition was reset in this way.
     @discardableResult
     mutating func adoptHorizon(
         _ horizon: PurgeHorizon, of partition: Partition, _ context: inout NodeContext

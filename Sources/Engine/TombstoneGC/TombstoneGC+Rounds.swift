@@ -6,9 +6,9 @@ import GrepvineTransport
 /// writes. The owners then reconcile their records below the horizon, and purge the tombstones once
 /// their digests match (rules T2–T4).
 extension TombstoneGC {
-    /// Starts queued rounds, up to `maxRounds` at a time. Rounds without other participants
-    /// complete synchronously, so each call scans a bounded number of keys and leaves the rest to
-    /// the next sweep, to avoid stalling clients.
+    /// Starts queued GC rounds, one per partition and up to `maxRounds` at a time. A round with no
+    /// other owner completes synchronously, so each call scans a bounded number of keys and leaves
+    /// the rest for later, to avoid stalling clients.
     mutating func startRounds(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         var scannedKeys = 0
         while rounds.count < Self.maxRounds,
@@ -35,7 +35,8 @@ extension TombstoneGC {
         propose(partition, &context, &replica)
     }
 
-    /// Asks the other participants to raise their horizons and reply with their digests.
+    /// Asks the other owners in a GC round to reject writes up to the proposed purge timestamp, and
+    /// to reply with a digest of their records up to it.
     private mutating func propose(
         _ partition: Partition, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -58,7 +59,8 @@ extension TombstoneGC {
         advanceRound(partition, &context, &replica)
     }
 
-    /// Joins a round as a participant. The horizon is raised before the digest is computed.
+    /// Joins a GC round that another owner has proposed. This node first starts rejecting writes up
+    /// to the proposed timestamp, and only then computes the digest of its records up to it.
     mutating func handlePropose(
         _ message: HorizonProposeMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica

@@ -3,8 +3,9 @@ import GrepvineGossip
 import GrepvineStorage
 import GrepvineTransport
 
-/// Polls all live members for their watermarks, so that purge horizons stay below every write in
-/// flight (rule T1). A poll is sent only if there is something to purge.
+/// Polls all live members for their watermarks (the timestamp below which a member has no write in
+/// flight), so that tombstones are purged only below every write in flight (rule T1). A poll is
+/// sent only if there is something to purge.
 extension TombstoneGC {
     /// Returns true if it is time to call `startPoll`: once per purge interval, and more often
     /// under memory pressure. Also updates the pressure and the excluded members, and expires an
@@ -27,10 +28,10 @@ extension TombstoneGC {
         return true
     }
 
-    /// Returns the horizon to propose: a margin below both the watermark and the current time. The
-    /// time matters because timestamps can run ahead of the clock, while values expire only by the
-    /// clock. The margin merely avoids retries, since a write below the horizon is retried with a
-    /// new version.
+    /// Returns the timestamp up to which to propose purging: a margin below both the current time
+    /// and `watermark`, below which no write is in flight. The time matters because timestamps can
+    /// run ahead of the clock, while values expire only by the clock. The margin merely avoids
+    /// retries, since a write rejected as too old is retried with a new version.
     private func roundLimit(_ watermark: HybridClock, _ context: borrowing NodeContext)
         -> HybridClock
     {

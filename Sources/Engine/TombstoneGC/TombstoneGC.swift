@@ -5,12 +5,14 @@ import GrepvineStorage
 /// reachable owner. Tombstones are purged only below a horizon that the owners have agreed on
 /// (rules T1–T4, design decision 0015).
 struct TombstoneGC {
-    /// One attempt to advance a partition's stable point to `limit`.
+    /// One attempt to get a partition's owners to agree on their records up to the timestamp
+    /// `limit`, so that the tombstones up to it can be purged.
     struct Round {
         let limit: HybridClock
         /// The owners that must agree, including this node.
         let participants: [NodeID]
-        /// The request ID of the outstanding proposal.
+        /// The request ID of the `HorizonProposeMessage` whose replies this GC round is waiting
+        /// for.
         var request: UInt64 = 0
         /// This node's digest at the time of the proposal. Every ack is compared with this
         /// snapshot: the live digest keeps changing, so matching it would not show that the
@@ -26,7 +28,8 @@ struct TombstoneGC {
         var isAwaitingAcks = true
     }
 
-    /// An outstanding request to all live members for their watermarks.
+    /// An outstanding request to all live members for their watermarks: the timestamp below which
+    /// each has no write in flight.
     struct WatermarkPoll {
         let request: UInt64
         var waiting: Set<NodeID>
@@ -36,10 +39,12 @@ struct TombstoneGC {
 
     var rounds: [Partition: Round] = [:]
     var poll: WatermarkPoll?
-    /// Partitions waiting for a round with `limit`. The last element goes next.
+    /// Partitions waiting for a GC round that purges their tombstones up to the timestamp `limit`.
+    /// The last element goes next.
     var queue: [Partition] = []
     var limit = HybridClock(rawValue: 0)
-    /// The time of the next regular poll, and of the next poll under memory pressure.
+    /// When to next ask the members for their oldest writes in flight, which is the first step of a
+    /// purge: on the regular schedule, and under memory pressure.
     var nextPoll: Instant
     var nextEarlyPoll: Instant
     /// The memory pressure from tombstones at the last check.

@@ -71,8 +71,8 @@ struct HorizonProposeMessage: DecodedMessage, Equatable {
     }
 }
 
-/// Reply to `HorizonProposeMessage`: the digest of the sender's records up to the round's limit, or
-/// nil if the sender cannot take part.
+/// Reply to `HorizonProposeMessage`: the digest of the sender's records up to the proposed purge
+/// timestamp, or nil if the sender cannot take part.
 struct HorizonAckMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.horizonAck
 
@@ -105,8 +105,9 @@ struct HorizonAckMessage: DecodedMessage, Equatable {
     }
 }
 
-/// Completes a tombstone GC round: all participants hold the same records up to the round's limit,
-/// so they may purge the tombstones below it (rule T4). Encoded like `HorizonProposeMessage`.
+/// Completes a tombstone GC round: all participants hold the same records up to the proposed
+/// timestamp, so they may purge the tombstones below it (rule T4). Encoded like
+/// `HorizonProposeMessage`.
 struct HorizonStableMessage: DecodedMessage {
     static let kind = PeerMessageKind.horizonStable
 
@@ -179,8 +180,8 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Decodes a purge horizon. Returns nil if the input is truncated or the stable point is above
-    /// the horizon.
+    /// Decodes a `PurgeHorizon`. Returns nil if the input is truncated, or if its `stable`
+    /// timestamp is above its `limit`, which is never valid.
     mutating func readHorizon() -> PurgeHorizon? {
         guard let horizon = readUInt64(), let stable = readUInt64(), stable <= horizon else {
             return nil

@@ -8,7 +8,8 @@ package struct TombstoneGCMetrics: Sendable {
     package var abandonedRounds: UInt64 = 0
     /// Completed rounds that excluded at least one owner.
     package var partialRounds: UInt64 = 0
-    /// Partitions that this node reset because other owners had completed a round without it.
+    /// Partitions whose old records this node dropped and copied again, because the other owners
+    /// had purged tombstones without it.
     package var partitionResets: UInt64 = 0
     /// Tombstones and expired values that were purged.
     package var purged: UInt64 = 0

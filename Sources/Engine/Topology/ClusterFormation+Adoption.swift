@@ -50,8 +50,9 @@ extension ClusterFormation {
         }
         context.updatePeers()
         if !context.isSoleOwner, !replica.store.hasVersionHistory {
-            // A previous boot may have accepted timestamps that were ahead of the current time
-            // (rule V3). No previous boot exists if this boot formed the cluster.
+            // Choose the timestamp after which this replica's history of overwritten versions is
+            // complete. A previous boot may have accepted timestamps that are still in the future
+            // (rule V3), but there was none if this boot formed the cluster.
             let isFirst = new.epoch == 1 && new.member(context.id)?.bootEpoch == context.bootEpoch
             if isFirst {
                 replica.startHistory(after: HybridClock(rawValue: 0))

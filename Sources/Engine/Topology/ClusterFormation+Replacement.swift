@@ -33,7 +33,8 @@ extension ClusterFormation {
         return nil
     }
 
-    /// The replacement target, once it has been dead or departed for two probe intervals.
+    /// The member that this node would replace, once it has been dead or departed for two gossip
+    /// probe intervals; nil until then.
     private func replaceableMember(_ context: borrowing NodeContext) -> Member? {
         let now = context.now.instant
         guard let member = replacementTarget(context), let seen = context.gossip.member(member.id)

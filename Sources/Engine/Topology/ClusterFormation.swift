@@ -5,7 +5,8 @@ import GrepvineGossip
 ///
 /// Methods that produce a topology return it; `Node.adopt` applies it to the affected components.
 struct ClusterFormation {
-    /// Generates new cluster IDs, and the seed with which the node restarts as a replacement.
+    /// Random generator for new cluster IDs, and for the random seed with which the node restarts
+    /// when it replaces a dead member.
     var generator: SeededGenerator
     /// Hash of the IDs of all visible nodes without a topology; 0 until the expected number is
     /// visible. Nodes that gossip the same hash see one another.
@@ -18,7 +19,8 @@ struct ClusterFormation {
     var enoughNodesSince: Instant?
     /// The latest diagnoses of unresponsive seeds.
     var seedDiagnoses: [SeedDiagnosis] = []
-    /// Whether the last status was that of a non-member, and when to log the status again.
+    /// Whether the last logged status said that the cluster was formed without this node, and when
+    /// to log the status again.
     var statusLog: (isOutside: Bool, again: Instant)?
 
     /// How long the expected nodes wait for unresponsive seeds before they form a cluster without
@@ -51,8 +53,8 @@ struct ClusterFormation {
         return form(members.sorted { $0.id < $1.id }, &context)
     }
 
-    /// Whether to keep waiting for unresponsive seeds. They get a grace period because most nodes
-    /// cannot join once the cluster is formed.
+    /// Whether to delay forming the cluster for seed nodes that do not respond. They get a grace
+    /// period because a node that is left out usually cannot join later.
     private func waitsForSeeds(_ context: borrowing NodeContext) -> Bool {
         guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
         else {
@@ -84,8 +86,8 @@ struct ClusterFormation {
         }
         guard let newcomer else { return nil }
         var member = Member(newcomer)
-        // Boot epoch 0 matches no boot of the new member, so it recovers before it counts towards a
-        // quorum (rule R5).
+        // With boot epoch 0, which no real boot has, the new member treats its data as lost and
+        // copies it from the other owners before it counts towards a quorum (rule R5).
         member.bootEpoch = 0
         context.log(
             .info, "member-admitted",

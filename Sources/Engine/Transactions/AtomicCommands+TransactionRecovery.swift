@@ -1,23 +1,25 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Recovery of transactions whose coordinator has failed or is slow (design decision 0037). Each
-/// replica that holds an overdue intent reads the transaction's commit record. It applies the
-/// writes if the record exists, and otherwise releases the intent.
+/// Recovery of transactions whose coordinator has failed or is slow (design decision 0037). A
+/// replica on which a transaction has held a key lock (an intent) for too long reads the
+/// transaction's commit record. It applies the writes if the record exists, and otherwise releases
+/// the lock.
 extension AtomicCommands {
     mutating func resolveTransaction(
         _ transaction: CommitRecord.ID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard transactionRecoveries[transaction] == nil else { return }
         transactionRecoveries[transaction] = TransactionRecovery()
-        // Rewriting the key under a higher ballot stops the coordinator from committing if it has
-        // not done so yet.
+        // Rewriting the commit record's key under a higher Paxos ballot stops the transaction's
+        // coordinator from committing if it has not done so yet.
         rewriteUnchanged(
             transaction.key, requester: .transactionRecovery(transaction), &context, &replica)
     }
 
     /// Handles the result of reading a transaction's commit record, which may not exist. If the
-    /// read failed, the replica retries the next time that the intent is overdue.
+    /// read failed, the replica retries when it next finds the transaction's key lock (intent)
+    /// overdue.
     mutating func handleCommitRecord(
         _ response: Response, of transaction: CommitRecord.ID, _ context: inout NodeContext,
         _ replica: inout LocalReplica

@@ -27,7 +27,8 @@ struct RunningTransaction {
     var values: [Key: StoredValue?] = [:]
     var versions: [Key: Version] = [:]
     var ballots: [Key: Version] = [:]
-    /// The ID of the commit record, assigned together with the first ballots.
+    /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
+    /// ballots to lock its keys.
     var commit: CommitRecord.ID?
     /// The records that the transaction writes.
     var records: [Record] = []
@@ -35,8 +36,8 @@ struct RunningTransaction {
     var failure: Failure?
     var reply = CommandReply.null
     var messages: [(channel: [UInt8], payload: [UInt8])] = []
-    /// Whether the keys are read without intents. A blocking command first checks in this way
-    /// whether it has anything to write.
+    /// Whether the keys are read without locking them (without intents). A blocking command such as
+    /// BLPOP first checks in this way whether it has anything to write.
     var isProbing: Bool
     /// Number of restarts, after conflicts or while blocked.
     var attempts = 0
@@ -72,8 +73,8 @@ extension AtomicCommands {
     /// Maximum number of keys that one transaction may access.
     private static let maxKeys = 10_000
 
-    /// Starts a transaction. It ends with an `.atomic` response or a failure, or with an effect
-    /// that requests the keys matching a pattern.
+    /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
+    /// keys that match a pattern, with an effect that asks the runtime to list them.
     mutating func run(
         _ transaction: Transaction, _ request: RequestID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -193,8 +194,8 @@ extension AtomicCommands {
             run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
         transactions[id] = run
-        // A single record needs no commit record. Neither does a single node, because no peer could
-        // complete the transaction.
+        // A transaction that writes one key is atomic without a commit record. A one-node cluster
+        // needs none either, because no peer could use it to complete the transaction.
         guard run.records.count > 1, !context.isSoleOwner, let commit = run.commit,
             context.configuration.plantedBug != .partialTransactions
         else { return writeRecords(of: id, &context) }
@@ -215,8 +216,8 @@ extension AtomicCommands {
         }
         transactions[id]?.stage = .committing
         transactions[id]?.outstanding = 1
-        // Recovery reads this key under a higher ballot, so replicas reject this write if recovery
-        // has got there first.
+        // Write the commit record. A replica that recovers the transaction reads the same key under
+        // a higher Paxos ballot, so this write is rejected if recovery has got there first.
         context.write(
             Record(
                 key: commit.id.key, version: commit.id.ballot, kind: .value,
@@ -243,7 +244,8 @@ extension AtomicCommands {
         run.outstanding -= 1
         switch outcome {
         case .written: break
-        // Only a flush can supersede a committed write, so this is not a failure.
+        // Once the transaction has committed, only FLUSHALL can supersede its writes, so this
+        // conflict is not a failure.
         case .conflict where run.stage == .writing && run.records.count > 1: break
         case .conflict(_, let isDefinite):
             let text = "conflict with a concurrent write to one of the transaction's keys"
@@ -280,8 +282,8 @@ extension AtomicCommands {
             isResolved: false, &context, &replica)
     }
 
-    /// Releases the intents on the keys that the transaction does not write, and its commit ID. A
-    /// write releases the intent on its own key.
+    /// Releases the transaction's locks (intents) on the keys that it does not write, and its
+    /// commit ID. A write releases the lock on its own key.
     private mutating func releaseIntents(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -297,8 +299,8 @@ extension AtomicCommands {
 
     /// Removes the transaction and replies to its client.
     ///
-    /// - Parameter isResolved: False if writes of the transaction may still be applied. Its intents
-    ///   then remain, and the replicas resolve it.
+    /// - Parameter isResolved: False if writes of the transaction may still be applied. Its key
+    ///   locks (intents) then remain, and the replicas complete or abort it.
     private mutating func finishTransaction(
         _ id: UInt64, _ response: Response, isResolved: Bool = true, _ context: inout NodeContext,
         _ replica: inout LocalReplica

@@ -26,8 +26,8 @@ package enum ScriptError {
         "ERR scripting is not enabled on this node: import GrepvineScripting and set"
         + " configuration.node.scriptEngine = .lua"
 
-    /// The proposer cannot run the script as an atomic command on one key. The coordinator then
-    /// runs it as a transaction.
+    /// The error with which a key's Paxos proposer declines to run a script as a single-key atomic
+    /// command. The node that received the script then runs it as a transaction.
     package static let needsTransaction = "ERR the script touches more keys than it was given"
 }
 

@@ -97,8 +97,8 @@ struct GrepOption: Sendable {
         query.filter.globs.append(glob)
     }
 
-    /// Combines a JSON path with the earlier ones. A single path is not parsed here but, like the
-    /// pattern, when the search starts.
+    /// Adds a JSON path to the query's filter, combining it with any earlier paths. A query's only
+    /// path is not validated here; like the pattern, it is parsed when the search starts.
     @Sendable private static func addJSONPath(
         _ query: inout GrepQuery, _ path: String
     ) throws(GrepOptionError) {

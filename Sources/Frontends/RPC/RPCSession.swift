@@ -24,8 +24,8 @@ package struct RPCSession {
     /// sum.
     private var valueSizes: [UInt64: Int] = [:]
     private var valueBytes = 0
-    /// True if the node had no capacity for the next request. The caller retries `receive` once it
-    /// has.
+    /// True if the node had no capacity for the next request. The caller must call `receive` again
+    /// when capacity is available.
     package private(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next frames are handled.
     package var coldValueWait = ColdValueWait()
@@ -33,8 +33,8 @@ package struct RPCSession {
     private var checkedFrames = 0
     /// Number of items in the current batch frame that have already been replied to.
     private var repliedItems = 0
-    /// The boot epoch from the peer's handshake, and the peer table's boot counter at the time when
-    /// that epoch was last found to be current.
+    /// The boot epoch from the peer's handshake, and the value of `PeerTable.bootsSeen` when that
+    /// epoch was last checked. The check for a restart is repeated only when that counter changes.
     private var peerBoot: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
     private let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
     /// Created on demand for the first compressed body.
@@ -44,8 +44,8 @@ package struct RPCSession {
     static let maxPendingRequests = 4096
     /// Reading from a client pauses when its pending requests hold this many bytes of values.
     private static let maxPendingBytes = 16 << 20
-    /// Smaller values are not tracked, because `maxPendingRequests` already bounds their total
-    /// size.
+    /// Values below this size do not count towards `maxPendingBytes`, because `maxPendingRequests`
+    /// already bounds their total size.
     private static let minTrackedValueSize = 4 << 10
 
     package init(id: UInt64, address: String) {
@@ -130,7 +130,8 @@ package struct RPCSession {
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
         let isWaiting = coldValueWait.begin(node.replica.store.nonResidentValues(of: keys))
-        // The caller handles the first of the checked frames now.
+        // No value has to be loaded from disk, so the caller handles the first checked frame now
+        // and it no longer counts as upcoming.
         if !isWaiting { checkedFrames -= 1 }
         return isWaiting
     }

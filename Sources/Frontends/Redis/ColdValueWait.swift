@@ -8,8 +8,8 @@ package struct ColdValueWait {
         case requested([ColdValue])
         /// The runtime is reading the values from disk.
         case loading
-        /// The values were loaded. If one is spilled again before it is used, the node reads it
-        /// from disk itself.
+        /// The values were loaded into memory. If one is moved back to disk before its command
+        /// runs, the node reads it from disk itself.
         case loaded
     }
 

@@ -14,8 +14,8 @@ struct CommandReplay {
     /// Number of upcoming commands with keys that already have the database prefix.
     private var prefixed = 0
 
-    /// Schedules the `count` commands of a transaction, of which `prefixed` have the prefix
-    /// (nil in database 0, which has none).
+    /// Schedules the `count` commands of a transaction. `prefixed` is the number of them whose keys
+    /// already carry the selected database's key prefix; nil in database 0, which has no prefix.
     mutating func begin(_ commands: [UInt8], count: Int, isInOrder: Bool, prefixed: Int?) {
         self.commands = commands
         remaining = count

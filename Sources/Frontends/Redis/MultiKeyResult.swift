@@ -33,8 +33,8 @@ struct MultiKeyResult {
         }
     }
 
-    /// The error reply, which combines the cause of the first failure with the outcome of the
-    /// entire command. Nil if no key failed.
+    /// The error reply: the cause of the first failure and, if other keys may have been written,
+    /// how many keys failed. Nil if no key failed.
     var error: String? {
         guard let failure else { return nil }
         guard mayHaveWritten else { return ErrorReply.text(for: failure) }

@@ -6,7 +6,8 @@ package import GrepvineTransport
 
 /// Parses commands in batches and prefetches the memory that they will access.
 extension RedisConnection {
-    /// Input longer than this many bytes is a pipeline or a large value, and `prepare` skips it.
+    /// Maximum input size in bytes that `prepare` parses ahead of time. Longer input is a pipeline
+    /// or a large value.
     private static let maxPreparedInput = 512
 
     /// Parses a short input ahead of time and adds its key to `prefetches`, so that the caller can
@@ -93,7 +94,8 @@ extension RedisConnection {
         return parsedBatch
     }
 
-    /// Hashes of the keys after the first in each command of the batch.
+    /// Hashes of the keys of the parsed multi-key commands, except each command's first key, which
+    /// `hashes` already holds.
     func additionalKeyHashes(_ node: borrowing Node) -> [RecordStore.Prefetch] {
         var hashes: [RecordStore.Prefetch] = []
         for parsed in batch where parsed.command.count > 2 && parsed.name != Self.set {

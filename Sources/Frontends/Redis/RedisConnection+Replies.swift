@@ -134,8 +134,8 @@ extension RedisConnection {
         queue.remove(count)
     }
 
-    /// Writes the reply to the oldest command, which has `count` parts. Returns false if the reply
-    /// was aborted.
+    /// Writes the reply to the oldest command from the results of its `count` queued requests.
+    /// Returns false if a failure aborted a partly written reply.
     private func writeReply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
         if count == 1, multiKeyResult.parts == 0 {
             append(queue[0], to: &output)
@@ -150,8 +150,8 @@ extension RedisConnection {
 
     var encoder: ReplyEncoder { ReplyEncoder(now: lastInputTime, database: state.database) }
 
-    /// Writes the reply to a single-part command and updates the connection state that depends on
-    /// it.
+    /// Writes the reply to a command that made a single request, and updates the connection state
+    /// that depends on it.
     private func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
         switch part.format {
         case .grep(let grep): grepBytes -= grep.size
@@ -161,9 +161,9 @@ extension RedisConnection {
         encoder.append(part, to: &output)
     }
 
-    /// Processes the oldest `count` parts of a multi-key command. MGET values are written even
-    /// before the command is complete. Returns false if a key failed after part of the reply was
-    /// written.
+    /// Processes the oldest `count` per-key results of a multi-key command. MGET values are written
+    /// even before the command is complete. Returns false if a key failed after part of the reply
+    /// was written.
     private func consumeParts(
         _ count: Int, isComplete: Bool, to output: inout IOBuffer, node: inout Node
     ) -> Bool {

@@ -42,8 +42,9 @@ extension RedisConnection {
         return !isClosing
     }
 
-    /// Sends requests until all are sent (true) or back-pressure applies (false). A reply may be of
-    /// any size, but a client that does not read its output cannot start more requests (rule W6).
+    /// Sends the command's requests to the node. Returns true once all are sent, or false if
+    /// back-pressure applies first. The size of a reply is not limited, but a client that does not
+    /// read its output cannot start more requests (rule W6).
     private func begin(
         _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
@@ -125,8 +126,8 @@ extension RedisConnection {
     private func atomicRequest(
         _ atomicCommand: AtomicCommand, on key: UnsafeRawBufferPointer, _ node: borrowing Node
     ) -> (Request, Int) {
-        // A command queued behind others on the same key is batched with them, so only its own size
-        // counts, not the value's.
+        // Estimate the bytes held in flight, for back-pressure. A command queued behind others on
+        // the same key is batched with them, so the stored value's size is not counted again.
         let startsImmediately = node.isKeyIdle(key, for: id)
         return (
             .atomic(Key(Array(key)), atomicCommand),
@@ -154,8 +155,8 @@ extension RedisConnection {
             node.replica)
     }
 
-    /// Adds a page to the scan of request `number`. Returns true if the request continues;
-    /// otherwise `page` holds the final result.
+    /// Adds a page of keys to the scan of request `number`. Returns true if the request needs
+    /// another page or resumes its transaction; otherwise `page` holds the final result.
     func collect(_ page: inout KeysPage, _ number: UInt64, node: inout Node) -> Bool {
         guard var collector = keyCollectors[number] else { return false }
         collector.add(page)

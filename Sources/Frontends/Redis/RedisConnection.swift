@@ -47,8 +47,8 @@ package final class RedisConnection {
     @exclusivity(unchecked) var replay = CommandReplay()
     /// The partial result of the oldest command, if only some of its keys have completed.
     @exclusivity(unchecked) var multiKeyResult = MultiKeyResult()
-    /// True if the node had no capacity for the next request. The caller retries `receive` once it
-    /// has.
+    /// True if the node had no capacity for the next request. The caller must call `receive` again
+    /// when capacity is available.
     @exclusivity(unchecked) package internal(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next commands run.
     @exclusivity(unchecked) package var coldValueWait = ColdValueWait()
@@ -62,9 +62,10 @@ package final class RedisConnection {
 
     @exclusivity(unchecked) var decoder: RESPCommandDecoder
     @exclusivity(unchecked) var batch: [ParsedCommand] = []
-    /// Hashes of the keys in the batch.
+    /// Hashes of the keys in the current batch of parsed commands.
     @exclusivity(unchecked) var hashes: [RecordStore.Prefetch] = []
-    /// Parsed by `prepare`, for the next `receive` to execute.
+    /// The batch of commands that `prepare` parsed ahead of time, for the next `receive` to
+    /// execute.
     @exclusivity(unchecked) var prepared: ParsedBatch?
     /// Buffer for encoding a reply that must be queued behind earlier ones.
     private var scratch = IOBuffer()
@@ -109,7 +110,8 @@ package final class RedisConnection {
             && (pendingCommand?.isBarrier != true || queue.isEmpty)
     }
 
-    /// True while a barrier command is waiting for its reply.
+    /// True while a command that must complete before any later command starts is waiting for its
+    /// reply.
     private var isWaitingForBarrier: Bool { barrierRequest != nil && !queue.isEmpty }
 
     /// True if the client is blocked in a command such as BLPOP.
@@ -121,8 +123,8 @@ package final class RedisConnection {
     /// submitted.
     package var isMidCommand: Bool { pendingCommand != nil || replay.remaining > 0 }
 
-    /// True while a GREP is running. The search occupies other nodes, and a client that has
-    /// half-closed its connection may no longer be waiting for it.
+    /// True while a GREP is running. A client that half-closes its connection may have stopped
+    /// waiting for the reply, while the search still occupies other nodes.
     package var waitsForGrep: Bool { queue.waitsForGrep }
 
     /// Executes complete commands from `input` until none is left or back-pressure applies.

@@ -13,19 +13,19 @@ struct ReplyQueue {
         let format: ReplyFormat
         /// The protocol version when the command was received. A later HELLO does not affect it.
         let version: RESPVersion
-        /// True for the last part of a command.
+        /// True if this is the last of its command's requests.
         var isLast: Bool
         /// Size of the result in bytes, or an estimate until the result arrives.
         var size: Int
         var result: PartResult?
-        /// Timing information for the command, set on its last part only.
+        /// Timing information for the command, set only on the entry for its last request.
         var command: TimedCommand?
         /// True if the reply is discarded (CLIENT REPLY).
         var isSuppressed = false
     }
 
-    // The result of one part. It is boxed to keep `Part` small, because few parts ever store a
-    // result.
+    // The result of one request. It is boxed to keep `Part` small, because few queue entries ever
+    // store a result.
     indirect enum PartResult {
         case response(Response)
         /// The result of a key scan or count.
@@ -38,33 +38,35 @@ struct ReplyQueue {
         case abandoned
     }
 
-    /// No new request starts once the queue holds this many parts or bytes.
+    /// No new request starts once the queue holds this many entries (`parts`, one per request) or
+    /// bytes.
     private static let limits = (parts: 1024, bytes: 8 << 20)
 
     private var parts: [Part] = []
     private var head = 0
-    /// The number of the part at `head`.
+    /// The request number of the oldest queue entry, which is at index `head`.
     private var headNumber: UInt64 = 0
-    /// Number of leading parts of the oldest command that are known to have a result.
+    /// How many of the oldest command's requests, counted from the front of the queue, are known to
+    /// have a result.
     private var readyParts = 0
-    /// Number of commands whose last part is in the queue.
+    /// Number of commands whose last request is in the queue.
     private var fullyQueuedCommands = 0
-    /// Total size of all parts in bytes.
+    /// Total size in bytes of the queued results, with estimates for those that have not arrived.
     private var bytes = 0
-    /// If true, the replies of newly appended parts are discarded (CLIENT REPLY).
+    /// If true, the replies to commands queued from now on are discarded (CLIENT REPLY).
     var isSuppressed = false
 
     var isEmpty: Bool { head == parts.count }
 
     var count: Int { parts.count - head }
 
-    /// True if the oldest part has its result.
+    /// True if the oldest queued request has its result.
     var isReady: Bool { head < parts.count && parts[head].result != nil }
 
     /// True if the queue is below its limits, so that another request may start.
     var hasCapacity: Bool { count < Self.limits.parts && bytes < Self.limits.bytes }
 
-    /// The number that the next appended part will get.
+    /// The number that the next queued request will get.
     var nextNumber: UInt64 { headNumber &+ UInt64(count) }
 
     mutating func append(
@@ -73,7 +75,7 @@ struct ReplyQueue {
         append(Part(format: format, version: version, isLast: isLast, size: size))
     }
 
-    /// Appends a single-part command that is waiting for its result.
+    /// Appends a command that makes a single request and is waiting for its result.
     @inline(__always)
     mutating func append(
         _ format: ReplyFormat, _ version: RESPVersion, size: Int, of command: TimedCommand
@@ -88,7 +90,8 @@ struct ReplyQueue {
         )
     }
 
-    /// Attaches timing information to the newest part if it is still waiting for its result.
+    /// Attaches timing information to the newest queued request if it is still waiting for its
+    /// result.
     mutating func attach(_ command: TimedCommand) {
         let last = parts.count - 1
         if case .none = parts[last].result { parts[last].command = command }
@@ -107,7 +110,7 @@ struct ReplyQueue {
         parts.append(part)
     }
 
-    /// Stores the result of part `number`. Returns false if that part is not waiting for one.
+    /// Stores the result of request `number`. Returns false if that request is not waiting for one.
     mutating func receive(_ result: PartResult, size: Int = 0, _ number: UInt64) -> Bool {
         guard let index = index(of: number) else { return false }
         parts[index].result = result
@@ -116,8 +119,8 @@ struct ReplyQueue {
         return true
     }
 
-    /// Removes a single-part command if it is the oldest one, so that the caller can write its
-    /// reply directly. Returns nil if the result must go through the queue.
+    /// Removes a command with a single request if it is the oldest in the queue, so that the caller
+    /// can write its reply directly. Returns nil if the result must go through the queue.
     @inline(__always)
     mutating func removeIfOldest(_ number: UInt64) -> (
         version: RESPVersion, command: TimedCommand?
@@ -132,8 +135,8 @@ struct ReplyQueue {
         return (version, command)
     }
 
-    /// Returns the index in `parts` of part `number`, or nil if that part is not waiting for a
-    /// result.
+    /// Returns the index in `parts` of request `number`, or nil if that request is not waiting for
+    /// a result.
     private func index(of number: UInt64) -> Int? {
         let position = number &- headNumber
         guard position < UInt64(count), parts[head + Int(position)].result == nil else {
@@ -142,7 +145,7 @@ struct ReplyQueue {
         return head + Int(position)
     }
 
-    /// Returns the reply buffer of part `number` if it is a running GREP.
+    /// Returns the reply buffer of request `number` if it is a running GREP.
     func pendingGrep(_ number: UInt64) -> GrepReplyBuffer? {
         guard let index = index(of: number), case .grep(let grep) = parts[index].format else {
             return nil
@@ -150,8 +153,8 @@ struct ReplyQueue {
         return grep
     }
 
-    /// Returns the read-only command and its key if part `number` is waiting for the value to
-    /// evaluate it on.
+    /// Returns the read-only command and its key if request `number` is fetching the value on which
+    /// that command will be evaluated.
     func pendingRead(_ number: UInt64) -> (operation: AtomicCommand, key: Key)? {
         guard let index = index(of: number),
             case .readCommand(let operation, let key) = parts[index].format
@@ -166,8 +169,8 @@ struct ReplyQueue {
         }
     }
 
-    /// Returns the number of parts of the oldest command if all have results, otherwise nil. The
-    /// caller encodes them and then calls `remove(_:)`.
+    /// Returns the number of the oldest command's queued requests if all have results, otherwise
+    /// nil. The caller encodes the results and then calls `remove(_:)`.
     mutating func oldestCompletePartCount() -> Int? {
         while readyParts < count, parts[head + readyParts].result != nil {
             readyParts += 1
@@ -176,14 +179,15 @@ struct ReplyQueue {
         return nil
     }
 
-    /// Number of leading parts with results, if the oldest command's last part is not queued yet;
-    /// otherwise 0. This happens when a command has more keys than fit in the queue.
+    /// Number of results ready at the front of the queue while the oldest command still has
+    /// requests to send; otherwise 0. This happens when a command has more keys than fit in the
+    /// queue.
     var partialPartCount: Int { fullyQueuedCommands == 0 ? readyParts : 0 }
 
-    /// The part at the given offset from the oldest one.
+    /// The queue entry at the given offset from the oldest one.
     subscript(position: Int) -> Part { parts[head + position] }
 
-    /// Removes the oldest `count` parts.
+    /// Removes the oldest `count` queue entries.
     mutating func remove(_ count: Int) {
         for index in head..<head + count {
             bytes -= parts[index].size
@@ -204,7 +208,7 @@ struct ReplyQueue {
         }
     }
 
-    /// Removes all parts. Results that arrive for them later are ignored.
+    /// Empties the queue. Results that arrive later for the removed requests are ignored.
     mutating func removeAll() { remove(count) }
 }
 

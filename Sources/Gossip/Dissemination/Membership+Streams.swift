@@ -66,9 +66,10 @@ extension Membership {
         completeProbe(nonce, isHealthy: healthy)
     }
 
-    // State sync has three steps: send the bucket digests, list the members of the buckets that
-    // differ, then exchange updates for the members that differ. Equal tables never start a sync,
-    // because every ping carries the table digest.
+    // State sync reconciles two nodes' member tables in three steps: send a digest of each hash
+    // bucket of the table, list the members of the buckets that differ, then exchange updates for
+    // the members that differ. Equal tables never start a sync, because every ping carries a digest
+    // of the entire table.
 
     mutating func startSync(with peer: NodeID, into effects: inout [GossipEffect]) {
         statistics.syncs += 1

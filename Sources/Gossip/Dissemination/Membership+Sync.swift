@@ -122,9 +122,9 @@ extension Membership {
             body, .table(nonce: 0, next: nil), to: origin.address, limit: limit, into: &effects)
     }
 
-    /// Returns whether a member is included in state syncs. Unpinned dead and departed members are
-    /// included for only half of their retention time, so that nodes do not keep re-adding them to
-    /// each other's tables.
+    /// Returns whether a member is included when member tables are synced. Dead and departed
+    /// members outside the topology (not pinned) are included for only half of their retention
+    /// time, so that nodes do not keep re-adding them to each other's tables.
     func shouldSync(_ peer: MemberRecord, now: Instant) -> Bool {
         guard peer.state.bootEpoch > 0 else { return false }
         return peer.liveness.isLive || peer.isPinned

@@ -80,7 +80,8 @@ extension Membership {
         insert(MemberRecord(update, now: now, retry: retry))
         guard let index = table.index(of: update.id) else { return }
         _ = updateSuspicion(update, at: index, isNew: true, now: now)
-        // A synced table also lists members that died long ago; the cluster already knows of those.
+        // Do not gossip a dead or departed member learned from a peer's member table: such a table
+        // also lists members that died long ago, which the cluster already knows.
         guard update.state.liveness.isLive else {
             if !isFromSync { disseminate(update.id, .state) }
             return
@@ -172,7 +173,8 @@ extension Membership {
             challenge(update.address, now: now, into: &effects)
         }
         guard update.state.bootEpoch >= mine.bootEpoch else {
-            // The sender does not know the current boot epoch yet.
+            // The update describes an earlier boot of this node, so gossip the current state and
+            // metadata.
             disseminate(id, .state)
             disseminate(id, .metadata)
             return
@@ -202,8 +204,8 @@ extension Membership {
         requestNewBootEpochIfNeeded(into: &effects)
     }
 
-    /// Requests a new boot epoch if peers have pushed this node's incarnation or metadata version
-    /// close to the limits at which other nodes reject them.
+    /// Requests a new boot epoch, which restarts this node's incarnation and metadata version, if
+    /// peers have pushed either counter close to the limit at which other nodes reject it.
     private func requestNewBootEpochIfNeeded(into effects: inout [GossipEffect]) {
         guard
             localMember.state.incarnation > GossipLimit.maxIncarnationJump / 2
@@ -213,7 +215,7 @@ extension Membership {
     }
 
     /// Refutes a suspicion by raising this node's incarnation above the given one. Does nothing
-    /// while the data plane is down (rule S4).
+    /// while this node cannot serve connections (rule S4).
     mutating func refute(_ incarnation: UInt64) {
         guard isHealthy else { return }
         statistics.refutations += 1

@@ -18,6 +18,6 @@ struct Backoff: Hashable, Sendable {
         delay = min(delay * 2, limit)
     }
 
-    /// Moves the next attempt forward to `limit` if it is scheduled later than that.
+    /// Reschedules the next attempt to the time `limit` if it would otherwise be later.
     mutating func expedite(to limit: Instant) { next = min(next, limit) }
 }

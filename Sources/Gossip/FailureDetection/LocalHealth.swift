@@ -3,7 +3,7 @@
 /// often and waits longer for acks, instead of suspecting healthy members.
 package struct LocalHealth: Hashable, Sendable {
     package private(set) var score = 0
-    /// The maximum factor by which intervals and timeouts are scaled.
+    /// The maximum factor by which an unhealthy node lengthens its probe interval and timeout.
     let limit: Int
 
     package init(limit: Int) { self.limit = max(1, limit) }

@@ -109,8 +109,9 @@ extension Membership {
         if configuration.lifeguard.contains(.probe) { health.adjust(change) }
     }
 
-    /// Completes a probe on a direct, relayed or stream ack. An ack that reports an unhealthy data
-    /// plane is ignored, so the probe times out (rule S4).
+    /// Completes a probe on an ack that arrived directly, through an intermediary or over TCP. An
+    /// ack that says the member cannot serve connections is ignored, so the probe times out (rule
+    /// S4).
     mutating func completeProbe(_ nonce: UInt64, isHealthy: Bool) {
         guard isHealthy, probing.complete(nonce) else { return }
         adjustLocalHealth(-1)
@@ -144,8 +145,8 @@ extension Membership {
     /// refute it (rule S3).
     mutating func probeDead(at index: Int, now: Instant, into effects: inout [GossipEffect]) {
         var retry = table.peers[index].retry
-        // An open stream shows that the host is up, so keep probing often: the member may only be
-        // paused or unreachable from this node.
+        // An open TCP connection shows that the dead member's host is up, so keep probing often:
+        // the member may only be paused or unreachable from this node.
         let maxDelay =
             links.contains(table.peers[index].id)
             ? configuration.minDeadProbeDelay : configuration.maxDeadProbeDelay
@@ -157,8 +158,8 @@ extension Membership {
 
 extension Membership {
     /// Pings a dead member. A member known only from the stored topology (boot epoch 0) has nothing
-    /// to refute, so it is sent a pull that starts at its own id, which introduces both nodes to
-    /// each other.
+    /// to refute. It is instead sent a request for its member table, starting at its own id, which
+    /// introduces the two nodes to each other.
     private mutating func contactDeadMember(
         _ peer: MemberRecord, into effects: inout [GossipEffect]
     ) {
@@ -208,8 +209,8 @@ extension Membership {
     }
 
     /// Pings `target` on behalf of a live member; unknown requesters and targets are ignored. To
-    /// prevent amplification, an unverified source gets a byte budget of its request's size: half
-    /// for the ping, and a quarter each for a nack and a late ack.
+    /// prevent amplification attacks, a request from an unverified address may cause at most its
+    /// own size in traffic: half for the ping, and a quarter each for a nack and a late ack.
     mutating func handlePingRequest(
         _ nonce: UInt64, _ target: NodeID, _ origin: PacketOrigin, now: Instant,
         into effects: inout [GossipEffect]

@@ -40,14 +40,16 @@ extension Membership {
         }
     }
 
-    /// Returns when a dead or departed member is removed from the table; never if it is pinned.
+    /// Returns when a dead or departed member is removed from the member table; never if it is
+    /// pinned, as all members of the topology are.
     private func removalTime(at index: Int) -> Instant {
         table.peers[index].isPinned
             ? .distantFuture : table.peers[index].since + configuration.deadMemberRetention
     }
 
     /// Handles the member deadlines that have passed: declares timed-out suspects dead, probes dead
-    /// members, and removes unpinned members whose retention time is over.
+    /// members, and removes dead or departed members whose retention time is over, unless they are
+    /// in the topology.
     mutating func handleMemberDeadlines(now: Instant, into effects: inout [GossipEffect]) {
         for id in table.nonAlive {
             guard let index = table.index(of: id), deadline(at: index) <= now else { continue }
@@ -80,8 +82,8 @@ extension Membership {
         }
     }
 
-    /// Frees a table entry by removing the unpinned member that has been dead or departed the
-    /// longest. Returns false if there is none.
+    /// Frees an entry of the member table by removing the member that has been dead or departed the
+    /// longest, sparing members of the topology. Returns false if there is none to remove.
     mutating func evictDeadMember() -> Bool {
         let oldest = table.nonAlive.compactMap { table[$0] }.filter {
             !$0.liveness.isLive && $0.id != id && !$0.isPinned

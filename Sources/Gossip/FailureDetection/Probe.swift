@@ -25,9 +25,10 @@ struct ProbeTracker: Sendable {
         let nonce: UInt64
         let origin: Address
         let originNonce: UInt64
-        /// The maximum size of a reply to the origin, in bytes.
+        /// The maximum size in bytes of a reply to the member that requested this indirect probe.
         let limit: Int
-        /// When to send a nack to the origin; nil if it has been sent or nacks are disabled.
+        /// When to send a nack to the member that requested this indirect probe; nil if the nack
+        /// has been sent or nacks are disabled.
         var nackAt: Instant?
     }
 

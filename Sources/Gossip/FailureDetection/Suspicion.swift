@@ -32,7 +32,8 @@ package struct Suspicion: Hashable, Sendable {
         for accuser in accusers { confirm(by: accuser) }
     }
 
-    /// Records an accuser. Returns false if it is already listed or the list is full.
+    /// Records an accuser: a node that failed to reach the suspect member. Returns false if that
+    /// node is already listed or the list is full.
     @discardableResult
     package mutating func confirm(by accuser: NodeID) -> Bool {
         guard accusers.count < GossipLimit.maxAccusers, !accusers.contains(accuser) else {
@@ -42,12 +43,12 @@ package struct Suspicion: Hashable, Sendable {
         return true
     }
 
-    /// Returns when the member is declared dead, given the number of alive members other than this
-    /// node and the suspect.
+    /// Returns when the suspect member is declared dead. `otherAliveCount` is the number of alive
+    /// members other than this node and the suspect.
     ///
-    /// The expected confirmations are capped at that number. If at least two nodes remain and all
-    /// of them suspect the member, the timeout is half the minimum, which still leaves time to
-    /// refute.
+    /// No more confirmations are expected than those members can give. If at least two nodes remain
+    /// besides the suspect and all of them suspect it, the timeout is half the minimum, which still
+    /// leaves time to refute.
     package func deadline(otherAliveCount: Int) -> Instant {
         if usesConfirmations, accusers.count >= max(2, otherAliveCount + 1) {
             return start + minTimeout / 2

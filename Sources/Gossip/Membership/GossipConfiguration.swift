@@ -22,7 +22,8 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// The interval between gossip rounds while updates or broadcasts are queued.
     package var gossipInterval: Duration
     package var gossipFanout = 3
-    /// Each node sends an update this many times ceil(log10(n + 1)), for n live members.
+    /// Scales retransmission: each node sends an update `retransmitMultiplier` × ceil(log10(n + 1))
+    /// times, for n live members.
     package var retransmitMultiplier = 4
     /// The maximum UDP payload in bytes, chosen to fit one Ethernet frame.
     package var maxPacketSize = 1400
@@ -40,7 +41,8 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// (rule S3).
     package var minDeadProbeDelay = Duration.seconds(1)
     package var maxDeadProbeDelay = Duration.seconds(30)
-    /// How long a dead or departed member stays in the table, unless it is pinned.
+    /// How long a dead or departed member stays in the member table. Members of the topology stay
+    /// indefinitely.
     package var deadMemberRetention = Duration.seconds(24 * 3600)
     /// The maximum size of the member table. When it is full and no dead or departed member can be
     /// dropped, new members are rejected.

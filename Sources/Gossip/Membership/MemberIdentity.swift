@@ -82,8 +82,8 @@ package enum GossipLimit {
     package static let maxLabelLength = 64
     /// The maximum size of one member's encoded metadata, in bytes.
     package static let maxMetadataSize = 512
-    /// The maximum number of accusers in one update: enough for all other members of a five-node
-    /// group to agree.
+    /// The maximum number of accusers (nodes that failed to reach a suspect) listed in one update:
+    /// enough for all other members of a five-node group to agree.
     package static let maxAccusers = 4
     /// The largest incarnation increase that a single update may make.
     package static let maxIncarnationJump: UInt64 = 1 << 20

@@ -143,7 +143,8 @@ struct MemberTable: Sendable {
             "member \(peer.id) is already in the table")
         peers.insert(peer, at: index)
         count(peer.digest, peer.liveness, 1)
-        // Suspicion deadlines depend on the number of alive members.
+        // Invalidate the cached member deadline, because suspicion timeouts depend on the number of
+        // alive members.
         revision += 1
         if peer.liveness != .alive { addNonAlive(peer.id) }
     }

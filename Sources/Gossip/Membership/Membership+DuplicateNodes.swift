@@ -9,11 +9,13 @@ import GrepvineDistCore
 /// An established node may be replaced while it is unreachable or paused. When it returns, it pings
 /// its replacement in the same way and stops if the replacement replies.
 extension Membership {
-    /// How long a node counts as a newcomer after its first contact with the cluster.
+    /// How long a node counts as a newcomer after its first contact with the cluster. A newcomer
+    /// stops if it finds an established process with the same node id.
     static var probation: Duration { .seconds(10) }
 
-    /// Returns whether this node is still on probation. A node that has seeds or other topology
-    /// members but has reached none of them stays a newcomer, however long it runs.
+    /// Returns whether this node joined so recently that it must yield to an established process
+    /// with the same node id. A node that has seeds or other topology members but has reached none
+    /// of them stays a newcomer, however long it runs.
     func isNewcomer(now: Instant) -> Bool {
         let isStandalone = seeds.isEmpty && pinned.allSatisfy { $0 == id }
         guard let probationStart = firstContact ?? (isStandalone ? startTime : nil) else {
@@ -68,8 +70,9 @@ extension Membership {
             (lastChallenge, replacement) = (nil, nil)
             effects.append(.rejected(.duplicateID(id, address: origin.address)))
             let theirs = datagram.sender.bootEpoch
-            // Between two newcomers the earlier start wins; between two established nodes the
-            // higher boot epoch wins. A newcomer always yields to an established node.
+            // Decide which of two processes with the same node id must stop. A newcomer (recently
+            // joined) always yields to an established process. Between two newcomers the earlier
+            // start wins; between two established processes the higher boot epoch wins.
             let mustYield =
                 isNewcomer(now: now)
                 ? isEstablished || theirFirstBootEpoch < firstBootEpoch
@@ -85,9 +88,10 @@ extension Membership {
         if isNewcomer(now: now) { challenge(origin.address, now: now, into: &effects) }
     }
 
-    /// Handles an update that lists this node under a higher boot epoch. If this node is
-    /// established and the update shows a live process at another address, that process gets time
-    /// to reply to the challenge. Otherwise this node requests a still higher boot epoch.
+    /// Handles an update that lists this node under a higher boot epoch. If this node is no longer
+    /// a newcomer and the update shows a live process at another address, that process gets time to
+    /// reply to a ping and so prove that it has replaced this node. Otherwise this node requests a
+    /// still higher boot epoch.
     mutating func handleHigherBootEpoch(
         _ update: MembershipUpdate, now: Instant, into effects: inout [GossipEffect]
     ) {
@@ -102,7 +106,8 @@ extension Membership {
         )
     }
 
-    /// Requests a higher boot epoch if the supposed replacement of this node did not reply in time.
+    /// Requests a higher boot epoch if another process that peers list under this node's id did not
+    /// reply to a ping in time.
     mutating func handleReplacementTimeout(now: Instant, into effects: inout [GossipEffect]) {
         guard let replacement, replacement.due <= now else { return }
         self.replacement = nil

@@ -49,12 +49,12 @@ package struct Membership: Sendable {
     /// The last ping sent to a possible duplicate of this node.
     var lastChallenge: (nonce: UInt64, at: Instant)?
     /// A process at another address that peers list under this node's id with a higher boot epoch,
-    /// and the deadline for its reply to the challenge.
+    /// and the deadline by which it must reply to a ping to prove that it is running.
     var replacement: (bootEpoch: UInt64, due: Instant)?
     /// The highest plausible boot epoch; updates above it are rejected. Boot epochs are start
     /// times, so the caller advances this limit with its own clock.
     package var maxBootEpoch = GossipLimit.maxCounter / 2
-    /// Whether the data plane is healthy, as reported in every ack (rule S4).
+    /// Whether this node can accept and serve connections, as reported in every ack (rule S4).
     var isHealthy = true
 
     /// Creates the state machine for one node.
@@ -135,8 +135,8 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Sets whether the data plane is healthy. While it is not, acks report that and this node does
-    /// not refute suspicions (rule S4).
+    /// Sets whether this node can accept and serve connections. While it cannot, its acks say so
+    /// and it does not refute suspicions (rule S4).
     package mutating func update(isHealthy: Bool, now: Instant) {
         guard isHealthy != self.isHealthy else { return }
         self.isHealthy = isHealthy
@@ -185,8 +185,8 @@ package struct Membership: Sendable {
         for (position, update) in updates.enumerated()
         where update.id != id && table.index(of: update.id) == nil {
             guard table.peers.count < configuration.maxMembers else { return }
-            // Contact 50 members per second. In a large cluster, gossip reports most of them before
-            // their turn.
+            // Stagger the first probes of the restored members at 50 per second. In a large
+            // cluster, gossip reports on most of them before their probe is due.
             let first = now + .milliseconds(20) * position
             let retry = Backoff(first: first, delay: configuration.minDeadProbeDelay)
             insert(MemberRecord(update, now: now, retry: retry))
@@ -195,8 +195,9 @@ package struct Membership: Sendable {
         schedule(now: now)
     }
 
-    /// Switches to a new boot epoch: either above the one that peers know, after
-    /// `GossipEffect.bootEpochBehind`, or below one that peers reject as implausible.
+    /// Switches this node to a new boot epoch. The new epoch is either higher than the one that
+    /// peers know (after `GossipEffect.bootEpochBehind`), or lower than a current one that peers
+    /// reject as implausibly high.
     package mutating func adopt(bootEpoch: UInt64, now: Instant) {
         precondition(
             bootEpoch != localMember.state.bootEpoch && bootEpoch < GossipLimit.maxCounter,

@@ -100,7 +100,8 @@ struct PullTracker: Sendable {
         let nonce: UInt64
         /// The seed that the request was sent to, if any.
         let seed: Address?
-        /// Whether the request only introduces the two nodes, so that no further page is pulled.
+        /// Whether this request for a peer's member table serves only to make the two nodes known
+        /// to each other, so that no further page is requested.
         let isIntroduction: Bool
     }
 

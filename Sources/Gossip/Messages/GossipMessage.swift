@@ -5,7 +5,7 @@ package import GrepvineDistCore
 package enum GossipMessage: Hashable, Sendable {
     /// A direct probe of `target`. Any other node at that address ignores it.
     case ping(nonce: UInt64, target: NodeID, digest: UInt64)
-    /// The reply to a ping. `healthy` is false if the sender's data plane is down (rule S4).
+    /// The reply to a ping. `healthy` is false if the sender cannot serve connections (rule S4).
     case ack(nonce: UInt64, digest: UInt64, healthy: Bool)
     /// Asks the receiver to ping `target` and relay the ack (SWIM's ping-req).
     case pingRequest(nonce: UInt64, target: NodeID)
@@ -24,8 +24,9 @@ package enum GossipMessage: Hashable, Sendable {
     /// Notifies the receiver that it belongs to a different cluster. Never replied to.
     case reject
     /// The reply to a ping or pull from another process with this node's id (rule S1).
-    /// `established` is true if the sender is past its probation period. `firstBootEpoch` is the
-    /// boot epoch that the sender started with, even if it has raised it since.
+    /// `established` is true if the sender has been in the cluster long enough not to count as a
+    /// newcomer. `firstBootEpoch` is the boot epoch that the sender started with, even if it has
+    /// raised it since.
     case duplicateNode(nonce: UInt64, established: Bool, firstBootEpoch: UInt64)
 }
 

@@ -7,7 +7,7 @@ package import GrepvineDistCore
 /// Full datagrams are sent instead when updates are queued or the ping's target is not alive.
 package enum Heartbeat: Hashable, Sendable {
     case ping(sender: NodeID, nonce: UInt64, target: UInt32, digest: UInt64)
-    /// An ack from a member whose data plane is healthy.
+    /// An ack from a member that is able to serve connections.
     case ack(nonce: UInt64, digest: UInt64)
 
     /// Returns the 32-bit hash of an id that identifies a ping's target. Other nodes ignore the

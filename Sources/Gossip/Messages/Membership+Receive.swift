@@ -56,8 +56,9 @@ extension Membership {
             receiveFromSelf(datagram, origin, now: now, into: &effects)
             return
         }
-        // Reply to a pull before applying its updates, so that a node that returns at a new address
-        // learns its old one. Another process with the same id may still be running there.
+        // Reply to a request for the member table (a pull) before applying its updates, so that a
+        // node that returns at a new address still finds its old address in the reply. Another
+        // process with the same id may still be running there.
         let isPull = if case .pull = datagram.message { true } else { false }
         if isPull, !hasLeft { dispatch(datagram.message, origin, now: now, into: &effects) }
         let isTable = if case .table = datagram.message { true } else { false }

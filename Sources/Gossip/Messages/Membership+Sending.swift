@@ -72,8 +72,9 @@ extension Membership {
         sendBody(body, message, to: address, limit: limit, into: &effects)
     }
 
-    /// Adds the receiver's own state if it is dead, left or, with the buddy system (Lifeguard
-    /// §IV-C), suspect. A member with boot epoch 0 has never been seen and has nothing to refute.
+    /// Piggybacks this node's view of the receiver, so that the receiver can refute it: if that
+    /// view is dead, left or, with the buddy system (Lifeguard §IV-C), suspect. A member with boot
+    /// epoch 0 has never been seen and has nothing to refute.
     private func addUpdate(about receiver: NodeID, to updates: inout PacketSection) {
         guard let index = table.index(of: receiver) else { return }
         let peer = table.peers[index]

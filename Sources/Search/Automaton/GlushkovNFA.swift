@@ -9,7 +9,7 @@
 struct GlushkovNFA: Sendable {
     /// A transition to a position or to the accepting state.
     struct Transition: Hashable, Sendable {
-        /// The position that consumes the next scalar, or `accept`.
+        /// The target NFA state (Glushkov position), which consumes the next scalar, or `accept`.
         var target: Int32
         /// For a transition to `accept`, the character kinds that may follow the match.
         var kinds: CharacterKindSet
@@ -78,8 +78,8 @@ struct GlushkovNFA: Sendable {
     }
 }
 
-/// Assigns positions to the scalar nodes of a Thompson NFA: one per node, or one each for word and
-/// non-word characters.
+/// Assigns Glushkov positions (NFA states) to the Thompson NFA nodes that consume a scalar: one per
+/// node, or one each for word and non-word characters.
 private struct PositionTable {
     var sets: [ScalarSet] = []
     var setOfPosition: [Int] = []

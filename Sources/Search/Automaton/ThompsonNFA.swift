@@ -117,7 +117,8 @@ struct EpsilonClosure {
             case .scalars: targets.append(target)
             case .accept:
                 targets.append(target)
-                // No lower-priority path can win over an unconditional match.
+                // If the accepting node is reached without assertions, no lower-priority path can
+                // win, so the remaining paths are dropped.
                 if target.looks.isEmpty { stack.removeAll() }
             case .look(let looks, let next):
                 stack.append(Target(node: next, looks: target.looks.union(looks)))

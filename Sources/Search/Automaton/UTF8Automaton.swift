@@ -8,22 +8,25 @@ struct UTF8Automaton: Sendable {
     static let dead: UInt16 = 0
     static let accept: UInt16 = 1
 
-    /// The equivalence class of each byte. No row distinguishes two bytes of the same class.
+    /// The equivalence class of each byte. Bytes of the same class have the same transition in
+    /// every state.
     private(set) var classes: [UInt8] = []
     private(set) var classCount = 0
     /// The transition table, with `classCount` targets per row.
     private(set) var rows: [UInt16] = []
-    /// The start row of each scalar set, in the order passed to the initialiser.
+    /// The start state (a row of the transition table) for each scalar set, in the order passed to
+    /// the initialiser.
     private(set) var roots: [UInt16] = []
-    /// Start rows for look-ahead after a match. `word`, `nonWord`, `lineEnd` and `invalid` accept a
-    /// word character, any other scalar, a line feed and invalid UTF-8, respectively.
+    /// Start states for testing the character after a match. `word`, `nonWord`, `lineEnd` and
+    /// `invalid` accept a word character, any other scalar, a line feed and invalid UTF-8,
+    /// respectively.
     private(set) var word: UInt16 = 0
     private(set) var nonWord: UInt16 = 0
     private(set) var lineEnd: UInt16 = 0
     private(set) var invalid: UInt16 = 0
-    /// Rows that detect invalid UTF-8 after an incomplete scalar, keyed by the row that `invalid`
-    /// reaches on that scalar's first bytes. They accept only if the incomplete scalar also turns
-    /// out to be invalid.
+    /// States that detect invalid UTF-8 directly after the first bytes of a multi-byte sequence,
+    /// keyed by the state that `invalid` reaches on those bytes. They accept only if that sequence
+    /// also turns out to be invalid.
     private(set) var invalidAfterPrefix: [UInt16: UInt16] = [:]
 
     init(_ sets: [ScalarSet], hasWordAssertions: Bool) throws(PatternError) {
@@ -42,8 +45,8 @@ struct UTF8Automaton: Sendable {
         rows[Int(row) * classCount + byteClass]
     }
 
-    /// Computes the byte classes by merging adjacent bytes that no row distinguishes, and builds
-    /// the transition table. The line feed gets its own class.
+    /// Builds the compact transition table, with one column per class of adjacent bytes that have
+    /// the same transitions in every state. The line feed gets its own class.
     private mutating func compress(_ wide: [UTF8AutomatonBuilder.Row]) {
         var isBoundary = Array(repeating: false, count: 257)
         isBoundary[10] = true
@@ -68,8 +71,8 @@ struct UTF8Automaton: Sendable {
     }
 }
 
-/// Builds the rows of a `UTF8Automaton`. Identical rows are stored once, so large sets share their
-/// suffixes.
+/// Builds the states of a `UTF8Automaton` as rows of its transition table. Identical rows are
+/// stored once, so large sets share their suffixes.
 private struct UTF8AutomatonBuilder {
     /// The transitions of one state for consecutive bytes starting at `first`. All other bytes lead
     /// to `dead`.
@@ -96,9 +99,10 @@ private struct UTF8AutomatonBuilder {
 
     private(set) var rows: [Row] = [.dead, .dead]
     private var rowIDs: [Row: UInt16] = [:]
-    /// The number of rows built, including duplicates.
+    /// The number of automaton states (table rows) built, including duplicates.
     private var internCount = 0
-    /// Element n is the row that accepts any n continuation bytes, for n from 1 to 3.
+    /// Element n is the automaton state that accepts any n UTF-8 continuation bytes, for n from 1
+    /// to 3.
     private var anyTail: [UInt16] = [UTF8Automaton.accept]
 
     init() {
@@ -127,8 +131,8 @@ private struct UTF8AutomatonBuilder {
         return intern(Row(first: 0, targets: row))
     }
 
-    /// Returns the row for the last `length` continuation bytes of the scalars starting at `base`.
-    /// Scalars below `minScalar` would be overlong encodings and are excluded.
+    /// Returns the state that reads the last `length` continuation bytes of the scalars in `set`
+    /// starting at `base`. Scalars below `minScalar` would be overlong encodings and are excluded.
     private mutating func tail(
         of set: ScalarSet, _ base: UInt32, _ length: Int, _ minScalar: UInt32
     ) -> UInt16 {
@@ -155,8 +159,9 @@ private struct UTF8AutomatonBuilder {
 
     mutating func lineEnd() -> UInt16 { intern(Row(first: 10, targets: [UTF8Automaton.accept])) }
 
-    /// Builds the row that accepts as soon as a byte proves that no valid scalar starts here, and
-    /// the rows that do the same after an incomplete scalar.
+    /// Builds the states that detect invalid UTF-8: one that accepts as soon as a byte proves that
+    /// no valid scalar starts here, and those that do the same after an incomplete multi-byte
+    /// sequence.
     mutating func invalid() -> (UInt16, inside: [UInt16: UInt16]) {
         let one = incomplete(0x80...0xbf, then: UTF8Automaton.dead)
         let two = incomplete(0x80...0xbf, then: one)
@@ -173,7 +178,8 @@ private struct UTF8AutomatonBuilder {
         var inside: [UInt16: UInt16] = [:]
         for started in Set(row).subtracting([UTF8Automaton.dead, UTF8Automaton.accept]) {
             for state in [started, one, two] where inside[state] == nil {
-                // A byte that cuts a scalar short may start the next scalar.
+                // A byte that is not a valid continuation ends the incomplete sequence, and is
+                // treated as the first byte of the next scalar.
                 let targets = zip(rows[Int(state)].targets, row).map {
                     $0 == UTF8Automaton.accept ? $1 : $0
                 }

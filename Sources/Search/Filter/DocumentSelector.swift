@@ -20,8 +20,8 @@ package struct DocumentSelector: Sendable {
     package func admits(
         key: UnsafeRawBufferPointer, contentType type: ContentType, written: WallTime
     ) -> Bool {
-        // Skip internal records. The record of a chunked hash or set contains only the names of its
-        // chunks.
+        // Skip internal records: transaction commit records, a sorted set's duplicate chunks
+        // ordered by name, and the record that only lists the chunks of a large hash or set.
         if type == .commit || type == .chunkByName || type.isChunkedTable { return false }
         if let contentType, contentType != type { return false }
         if let notBefore, written < notBefore { return false }

@@ -48,7 +48,8 @@ package struct JSONPath: Hashable, Sendable {
         var value: JSONScalar
     }
 
-    /// The maximum number of steps in a path. The active steps must fit in a 64-bit set.
+    /// The maximum number of steps (selectors) in a path. The matcher tracks them in a 64-bit set,
+    /// one bit per step.
     static let maxSteps = 60
 
     init(steps: [Step], condition: Condition?) {
@@ -68,8 +69,8 @@ package struct JSONPath: Hashable, Sendable {
         return matcher.matches()
     }
 
-    /// Returns the steps that are active in a member or element of a value, given the steps active
-    /// in the value itself.
+    /// Returns the match state for a member or element of a JSON value, given the state `open` of
+    /// the value itself. Bit `n` of a state is set if the first `n` steps of the path lead there.
     func following(_ open: UInt64, name: [UInt8]?, index: Int) -> UInt64 {
         var next: UInt64 = 0
         var rest = open

@@ -18,7 +18,8 @@ package struct KeyGlobs: Sendable {
     package func admits(_ key: some Sequence<UInt8>) -> Bool {
         guard !globs.isEmpty else { return true }
         var path = Self.scalars(of: key)[...]
-        // Globs are anchored after a leading `/` or `./`, so strip it.
+        // Strip a leading `/` or `./` from the key, because anchored globs match from just after
+        // it.
         while path.starts(with: [46, 47]) { path = path.dropFirst(2) }
         if path.first == 47 { path = path.dropFirst() }
         for end in path.indices where path[end] == 47 {

@@ -13,7 +13,8 @@
     private var count = 0
     private var blocksInGroup = 0
     private var finished: [SortedGroup] = []
-    /// The encoded sorted groups, concatenated. The buffer grows as needed and is reused.
+    /// The encoded (trigram, block) pairs of every group of blocks sorted so far, concatenated. The
+    /// buffer grows as needed and is reused.
     private var runs: UnsafeMutablePointer<UInt8>
     private var runsUsed = 0
     private var runsCapacity = Self.maxPairs
@@ -22,7 +23,8 @@
 
     init() {
         unsafe pairs = .allocate(capacity: Self.maxPairs)
-        // This buffer also receives the encoded group, which takes at most five bytes per pair.
+        // The sort buffer is also used for the encoded output, which takes at most five bytes per
+        // (trigram, block) pair instead of four.
         unsafe sorted = .allocate(capacity: Self.maxPairs / 4 * 5)
         unsafe runs = .allocate(capacity: runsCapacity)
     }
@@ -145,14 +147,16 @@
     }
 }
 
-/// The location of one encoded group in the `runs` buffer.
+/// The location in the `runs` buffer of the sorted, encoded (trigram, block) pairs for one group of
+/// up to 256 blocks.
 private struct SortedGroup {
     let start: Int
     let length: Int
     let firstBlock: UInt32
 }
 
-/// A k-way merge of sorted groups. It stores each group's next trigram in SIMD vectors of 16.
+/// A k-way merge of the sorted trigram lists of all groups of blocks. It stores each group's next
+/// trigram in SIMD vectors of 16.
 private struct GroupMerger {
     private var runs: [SortedGroupReader]
     private var trigrams: [SIMD16<UInt32>]
@@ -163,14 +167,15 @@ private struct GroupMerger {
         for (offset, run) in runs.enumerated() { trigrams[offset / 16][offset % 16] = run.trigram }
     }
 
-    /// The lowest next trigram of any group, or nil when all groups are exhausted.
+    /// The lowest unread trigram in any of the sorted lists being merged, or nil when all are
+    /// exhausted.
     var lowestTrigram: UInt32? {
         let lowestTrigram = trigrams.reduce(UInt32.max) { min($0, $1.min()) }
         return lowestTrigram == .max ? nil : lowestTrigram
     }
 
-    /// Writes the blocks that contain `trigram` to `numbers`, advances their groups, and returns
-    /// the number of blocks.
+    /// Writes the blocks that contain `trigram` to `numbers`, advances the merged lists past that
+    /// trigram, and returns the number of blocks.
     mutating func takeBlocks(
         of trigram: UInt32, into numbers: UnsafeMutablePointer<UInt32>
     ) -> Int {
@@ -186,7 +191,7 @@ private struct GroupMerger {
     }
 }
 
-/// A cursor over one encoded sorted group.
+/// A cursor over the sorted, encoded (trigram, block) pairs for one group of up to 256 blocks.
 @safe private struct SortedGroupReader {
     private let bytes: UnsafeMutablePointer<UInt8>
     private let length: Int

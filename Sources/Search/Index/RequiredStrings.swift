@@ -15,7 +15,8 @@ struct RequiredStrings {
     /// An AND of ORs: every match contains at least one string of each clause.
     private(set) var clauses: [StringSet] = []
 
-    /// The maximum number of strings in one clause.
+    /// The maximum number of strings in one clause, a set of alternatives of which every match must
+    /// contain one.
     private static let maxStrings = 256
     private static let maxStringLength = 256
     /// The maximum size of a character class, after folding, that is expanded into strings.
@@ -34,8 +35,8 @@ struct RequiredStrings {
         }
     }
 
-    /// The distinct clauses in which every string has a trigram, so that the index can evaluate
-    /// them.
+    /// The distinct clauses (sets of alternative strings) that the index can evaluate, because each
+    /// of their strings contains a trigram.
     var usableClauses: [StringSet] {
         var found: [StringSet] = []
         for clause in exact.map({ [$0] }) ?? clauses
@@ -77,8 +78,9 @@ struct RequiredStrings {
             clauses += [run] + part.clauses
             if isExact { prefixes = run }
             isExact = false
-            // The last bytes of the previous run still precede the next part, so keep the trigrams
-            // that span both.
+            // Start a new run of concatenated strings. If this subpattern's strings are known
+            // exactly, prepend the last two bytes of the old run, to keep the trigrams that span
+            // both.
             let next = part.exact ?? part.suffixes
             run = part.exact == nil ? next : Self.product(Self.tails(of: run), next) ?? next
         }
@@ -119,7 +121,8 @@ struct RequiredStrings {
         }
     }
 
-    /// The most selective usable clause: the one whose shortest string is longest.
+    /// The most selective clause (set of alternative strings) that the index can evaluate: the one
+    /// whose shortest string is longest.
     private var bestClause: StringSet? {
         usableClauses.max { Self.minLength($0) < Self.minLength($1) }
     }

@@ -4,12 +4,11 @@
 /// A block is about `blockSize` bytes of adjacent records, or a slice of one large value that ends
 /// at a line boundary. Lines are never split, so a matching line always lies within one block.
 @safe package struct SegmentIndexBuilder: ~Copyable {
-    /// The lower bound of the limit on a block's distinct trigrams; the limit is otherwise seven
-    /// eighths of its text bytes. In high-entropy data, such as compressed values, postings would
-    /// be larger than the text and exclude nothing. A block above the limit therefore has only its
-    /// ASCII trigrams indexed, which are rare in binary data, and is a candidate for every other
-    /// trigram. If the ASCII trigrams also exceed the limit, the block is not indexed and is always
-    /// a candidate.
+    /// A block may have this many distinct trigrams, or seven eighths of its text bytes if that is
+    /// more. Beyond that limit the data has high entropy, as compressed values do, and postings
+    /// would be larger than the text and exclude nothing. Such a block has only its ASCII trigrams
+    /// indexed, which are rare in binary data, and is a candidate for every other trigram. If the
+    /// ASCII trigrams also exceed the limit, the block is not indexed and is always a candidate.
     private static let minTrigramLimit = 2048
 
     private let segment: UnsafeRawBufferPointer
@@ -62,7 +61,8 @@
         closeBlock()
         parts.documents = documents.sorted()
         var writer = DictionaryWriter(blockCount: buffers.sorter.blockCount)
-        // Merge the marker trigrams into the sorted sequence of real trigrams.
+        // Two reserved trigrams list the blocks that are unindexed or indexed for ASCII only.
+        // Insert them into the sorted sequence of real trigrams.
         var markers = [
             (Trigram.unindexedMarker, unindexedBlocks), (Trigram.asciiOnlyMarker, asciiOnlyBlocks),
         ]
@@ -93,7 +93,8 @@
     private mutating func addSlices(of value: Range<Int>, _ record: Int) {
         var start = value.lowerBound
         while start < value.upperBound {
-            // The record's header and key belong to the block of the first slice.
+            // A large value is split over several index blocks. If the first one is opened here, it
+            // starts at the record, so that it includes the header and key.
             if start > value.lowerBound || textBytes > 0 {
                 openBlock(at: start > value.lowerBound ? start : record, record)
             }

@@ -164,8 +164,8 @@
     }
 
     mutating func removeAll() {
-        // Clearing entire words is safe: no member shares a word with the permanently marked
-        // trigrams.
+        // Clearing entire 64-bit words is safe: the trigrams that are permanently marked as seen
+        // (those with a line feed in the middle) share no word with a member.
         for index in 0..<count { unsafe seen[Int(list[index] >> 6)] = 0 }
         count = 0
     }

@@ -3,7 +3,8 @@ package import GrepvineDistCore
 /// The trigram index query for a grep: an AND of clauses, each an OR of case-folded strings. The
 /// plan only excludes blocks; the matcher decides what actually matches.
 package struct TrigramPlan: Sendable {
-    /// One string of a clause and its trigrams, ordered by estimated frequency, rarest first.
+    /// One of the alternative strings that a match may contain, with its trigrams ordered by
+    /// estimated frequency, rarest first.
     private struct Alternative {
         let text: [UInt8]
         let trigrams: [Trigram]
@@ -35,8 +36,8 @@ package struct TrigramPlan: Sendable {
         clauses = Array(all.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
     }
 
-    /// Returns a clause's sort key. Clauses with few alternatives and many trigrams are evaluated
-    /// first.
+    /// Returns the sort key of a clause, an OR of strings. Clauses with few strings and many
+    /// trigrams are evaluated first.
     private static func cost(_ clause: [Alternative]) -> Int {
         clause.count * 64 - (clause.map(\.trigrams.count).min() ?? 0)
     }

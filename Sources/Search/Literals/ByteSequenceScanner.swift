@@ -8,16 +8,18 @@ struct ByteSequenceScanner: Sendable {
 
     private let probes: (Probe, Probe, Probe)
     private let isOneRangeEach: Bool
-    /// The number of bytes from the start of the sequence through its last probe.
+    /// The number of bytes from the start of the sequence through the last byte that the SIMD scan
+    /// tests.
     let maxLength: Int
-    /// The ranges of the entire sequence, for checking a candidate with one vector comparison.
-    /// Lanes past its end accept every byte.
+    /// The allowed byte range at each offset of the sequence, for checking a candidate with one
+    /// vector comparison. SIMD lanes past the sequence's end accept every byte.
     private var lows = SIMD16<UInt8>.zero
     private var widths = SIMD16<UInt8>(repeating: 255)
     private var otherLows = SIMD16<UInt8>.zero
     private var otherWidths = SIMD16<UInt8>(repeating: 255)
 
-    /// If a larger fraction of offsets are candidates, the automaton alone is faster.
+    /// The highest fraction of text offsets that this scanner may report as possible matches. Above
+    /// it, running the regex automaton alone is faster.
     private static let maxCandidateRate = 1.0 / 300
 
     /// Returns nil if the sequence would yield too many candidates.
@@ -38,7 +40,8 @@ struct ByteSequenceScanner: Sendable {
         }
     }
 
-    /// Estimates the fraction of offsets in typical text that pass the three probes.
+    /// Estimates the fraction of offsets in typical text that pass the SIMD scan, which tests up to
+    /// three of the byte sets.
     static func candidateRate(of byteSets: [ByteSet]) -> Double {
         byteSets.isEmpty ? 1 : frequency(of: probeOffsets(of: byteSets).map { byteSets[$0] })
     }
@@ -52,7 +55,8 @@ struct ByteSequenceScanner: Sendable {
         }
     }
 
-    /// Chooses up to three offsets to probe: those of the rarest distinct sets, then the last ones.
+    /// Chooses up to three offsets in the sequence for the SIMD scan to test: those of the rarest
+    /// distinct byte sets, then the last offsets.
     private static func probeOffsets(of byteSets: [ByteSet]) -> [Int] {
         var seen: Set<ByteSet> = []
         let ranks = byteSets.indices.map { offset in
@@ -63,7 +67,8 @@ struct ByteSequenceScanner: Sendable {
     }
 
     /// Returns the first offset in `start..<end` at which the sequence matches. Within the last 16
-    /// bytes of the buffer only the probes are checked, so false positives are possible.
+    /// bytes of the buffer at most three of its byte sets are checked, so false positives are
+    /// possible.
     func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
         var index = start
         while let position = unsafe candidate(in: bytes, from: index, to: end) {

@@ -4,7 +4,8 @@
 struct ByteSet: Hashable, Sendable {
     private(set) var low: UInt8
     private(set) var width: UInt8
-    /// The start of the second range, which equals the first range if one is enough.
+    /// The start of the set's second byte range. If one range covers the set, the second is a copy
+    /// of the first.
     private(set) var otherLow: UInt8
     private(set) var otherWidth: UInt8
 

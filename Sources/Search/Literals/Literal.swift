@@ -33,7 +33,8 @@ struct Literal: Hashable, Sendable {
 struct RequiredLiterals {
     /// All literals that the pattern matches, or nil if there are too many or they are unknown.
     private(set) var exact: [Literal]?
-    /// The best list found so far of which every match contains at least one literal.
+    /// The most selective list of literals found so far such that every match contains at least one
+    /// of them.
     private(set) var best: [Literal]?
 
     private static let maxLiterals = LiteralScanner.maxLiterals
@@ -77,7 +78,8 @@ struct RequiredLiterals {
             } else {
                 best = Self.better(Self.better(best, run), part.required)
                 isExact = false
-                // A part that could not be appended starts a new run.
+                // This subpattern cannot extend the literals concatenated so far, so start a new
+                // concatenation.
                 run = part.exact ?? [.empty]
             }
         }

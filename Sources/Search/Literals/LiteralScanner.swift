@@ -47,7 +47,8 @@ struct LiteralScanner: Sendable {
             return words.x | words.y == 0
         }
 
-        /// Whether either probe byte is case-insensitive and must be masked.
+        /// Whether either of the literal's two rarest bytes, which the scan compares, is
+        /// case-insensitive and must be masked.
         var ignoresCase: Bool { firstMask | secondMask != 0 }
 
         @inline(__always)
@@ -210,7 +211,8 @@ struct LiteralScanner: Sendable {
         return nil
     }
 
-    /// Returns the start of the next 16 offsets at which any probe matches.
+    /// Returns the start of the next block of 16 offsets in which the two rarest bytes of some
+    /// literal match.
     private func nextBlock(
         in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
     ) -> Int? {

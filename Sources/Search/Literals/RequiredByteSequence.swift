@@ -1,7 +1,8 @@
 /// Extracts a sequence of small byte sets that every match must contain at consecutive offsets. It
 /// serves as the prefilter for patterns without a useful literal, such as `[0-9]{3}-[0-9]{4}`.
 struct RequiredByteSequence {
-    /// A sequence that covers every match from its first byte to its last, if there is one.
+    /// One byte set for each byte of a match, from first to last, or nil if no single sequence
+    /// describes all matches.
     private var exact: [ByteSet]?
     /// Every match starts with `prefix` and ends with `suffix`.
     private var prefix: [ByteSet] = []
@@ -51,7 +52,8 @@ struct RequiredByteSequence {
         if isExact { setExact(run) }
     }
 
-    /// Merges the branches of an alternation offset by offset, if all are exact and of equal
+    /// Combines the branches of an alternation by uniting their byte sets at each offset. This
+    /// requires that every branch is fully described by one sequence, and that all have the same
     /// length.
     private mutating func alternate(_ parts: [RequiredByteSequence]) {
         let exactParts = parts.compactMap(\.exact)

@@ -3,7 +3,8 @@
 struct BitParallelNFA: Sendable {
     private let masks: PositionMasks
     private var transitions: BitParallelTransitions
-    /// The faster variant that is used when all positions fit in one machine word.
+    /// The faster variant that is used when the NFA has at most 64 states, so that a state set fits
+    /// in one machine word.
     private let singleWord: SingleWordNFA?
     private var current: [UInt64]
     private var following: [UInt64]

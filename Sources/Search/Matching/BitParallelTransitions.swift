@@ -4,9 +4,11 @@
 /// set. The rest are jumps with explicit target sets. With optional subpatterns, one position's
 /// targets often include all targets of the next, so only the first position's jump is applied.
 struct BitParallelTransitions: Sendable {
-    /// The transitions that move by the same distance.
+    /// The NFA transitions whose target is the same number of bits away from their source, so that
+    /// one shift of the state bit set applies them all.
     struct Shift: Sendable {
-        /// The shift in positions. Negative values lead to earlier positions.
+        /// The number of bits by which the set of NFA states is shifted. Negative values lead to
+        /// lower-numbered states.
         var distance: Int
         var sources: [UInt64]
     }
@@ -21,7 +23,8 @@ struct BitParallelTransitions: Sendable {
     struct Jump: Sendable {
         var sources: [MaskWord]
         var targets: [MaskWord]
-        /// The positions whose jump targets are a subset of `targets`, including `sources`.
+        /// The NFA states whose own jumps can be skipped after this one, because their targets are
+        /// a subset of `targets`. Includes `sources`.
         var covered: [MaskWord]
     }
 
@@ -33,7 +36,9 @@ struct BitParallelTransitions: Sendable {
     private var jumpOfPosition: [Int32]
     private var pendingSources: [UInt64]
 
-    /// With more jumps than this, the quadratic search for covered jumps is skipped.
+    /// The maximum number of jumps (transitions with explicit target sets) that are compared
+    /// pairwise to find those made redundant by another. Above it, this quadratic optimisation is
+    /// skipped.
     private static let maxComparedJumps = 1024
 
     /// Builds the transitions of `automaton`, reversed if `isReverse` is set.
@@ -57,8 +62,8 @@ struct BitParallelTransitions: Sendable {
         addJumps(targets)
     }
 
-    /// Turns the four most common transition distances into shifts and removes those transitions
-    /// from `targets`.
+    /// Turns the transitions with the four most common source-to-target distances into bit shifts,
+    /// and removes them from `targets`.
     private mutating func addShifts(_ targets: inout [[Int]]) {
         var counts: [Int: Int] = [:]
         for (position, targets) in targets.enumerated() {
@@ -100,8 +105,8 @@ struct BitParallelTransitions: Sendable {
         }
     }
 
-    /// Adds to `covered` the sources of all jumps whose targets are a subset of this jump's
-    /// targets.
+    /// Adds to `covered` the source states of every jump (a transition to an explicit set of
+    /// states) whose targets are a subset of the targets of jump `index`.
     private func addCovered(by index: Int, _ sources: [[UInt64]], to covered: inout [UInt64]) {
         var reached = Array(repeating: UInt64(0), count: words)
         for maskWord in jumps[index].targets { reached[maskWord.word] = maskWord.bits }
@@ -128,7 +133,8 @@ struct BitParallelTransitions: Sendable {
         return maskWords
     }
 
-    /// Adds the successors of `current` to `following`, and returns the work done.
+    /// Adds the successors of the NFA states in `current` to `following`, and returns a count of
+    /// the work done.
     mutating func add(from current: [UInt64], to following: inout [UInt64]) -> Int {
         unsafe current.withUnsafeBufferPointer { current in
             unsafe following.withUnsafeMutableBufferPointer { following in
@@ -142,8 +148,8 @@ struct BitParallelTransitions: Sendable {
         var work = 0
         for word in 0..<words { pendingSources[word] = current[word] & jumpSources[word] }
         for step in 0..<words {
-            // Apply the widest jumps first: those of the first positions, or of the last ones in
-            // reverse.
+            // Start with the first NFA states, or the last ones in reverse. Their target sets tend
+            // to be the largest, which lets the transitions of other states be skipped.
             let word = isReverse ? words - 1 - step : step
             while pendingSources[word] != 0 {
                 let bit =

@@ -11,18 +11,19 @@ struct Determinizer: Sendable {
     /// The number of NFA states and transitions visited so far.
     private(set) var work = 0
 
-    /// The set under construction. `previous` is the kind of the character that the current byte
-    /// completed.
+    /// The NFA states of the DFA state being built. `previous` is the kind of the character that
+    /// the current byte completed.
     private var targets: [UInt32] = []
     private var previous = CharacterKind.invalid
-    /// The `UTF8Automaton` row that detects invalid UTF-8 after the current byte.
+    /// The `UTF8Automaton` state that detects invalid UTF-8 after the current byte.
     private var invalid: UInt16 = 0
-    /// For each position, the generation in which it was last added, to avoid duplicates.
+    /// For each NFA position, the value of `generation` when it was last added to `targets`. This
+    /// detects duplicates without clearing the array for each new DFA state.
     private var added: [Int]
     private var generation = 0
 
-    /// Pseudo-positions: `accept` checks the character after a match, and the others classify the
-    /// preceding character.
+    /// Reserved NFA position numbers that are not part of the pattern: `accept` checks the
+    /// character after a match, and the others classify the preceding character.
     private static let accept: UInt32 = 0xffff
     private static let previousWord: UInt32 = 0xfffe
     private static let previousNonWord: UInt32 = 0xfffd
@@ -37,8 +38,9 @@ struct Determinizer: Sendable {
                 Self.previousWord << 16 | UInt32(utf8.word),
                 Self.previousNonWord << 16 | UInt32(utf8.nonWord),
             ]
-            // Only an empty match between invalid bytes could be reported wrongly inside a valid
-            // scalar.
+            // Track whether the preceding bytes were invalid UTF-8 only if the pattern can match
+            // the empty string between invalid bytes. No other match could be wrongly reported in
+            // the middle of a valid scalar.
             let isEmptyMatch = automaton.startTransitions[CharacterKind.invalid.rawValue].contains {
                 $0.target == GlushkovNFA.Transition.accept && $0.kinds.contains(.invalid)
             }
@@ -140,8 +142,9 @@ struct Determinizer: Sendable {
         return ordered
     }
 
-    /// A scanner for the bytes that can start a match from the idle state. Nil if those bytes are
-    /// too many or too common, or if the pattern depends on line starts or word boundaries.
+    /// A scanner that skips to the next byte that can start a match, used while no partial match is
+    /// in progress. Nil if those bytes are too many or too common, or if the pattern depends on
+    /// line starts or word boundaries.
     var accelerator: ByteRangeScanner? {
         guard !automaton.hasWordAssertions, lineStart.isEmpty else { return nil }
         let canStartMatch = (0..<256).map { byte in

@@ -1,10 +1,11 @@
 /// Runs the DFA over four parts of a text, called lanes, in one interleaved loop. Each table lookup
 /// depends on the previous one, so four independent lookups take about as long as one.
 extension LazyDFA {
-    /// The minimum text size in bytes that is worth splitting into lanes.
+    /// The minimum text size in bytes that is worth splitting into four lanes, which the DFA
+    /// searches in one interleaved loop.
     static let minBytesForLanes = 1024
-    /// The number of bytes split into lanes at a time. Matches are returned in order, so this
-    /// bounds the delay for a caller that needs only a few lines.
+    /// The maximum number of bytes split at a time into four lanes for interleaved search. Matches
+    /// are returned in order, so this bounds the delay for a caller that needs only a few lines.
     static let maxBytesForLanes = 128 << 10
 
     /// Appends one offset in each matching line of `start..<end`, in order. `start` must be a line
@@ -21,7 +22,8 @@ extension LazyDFA {
         while unsafe runInterleaved(bytes, &lanes) {
             for lane in 0..<4 {
                 guard unsafe step(&lanes, lane, bytes, &found) else { return false }
-                // A cache flush invalidates the states of the other lanes.
+                // Flushing the DFA's state cache invalidates the state IDs held by the other lanes
+                // (the parts of the text searched alongside this one).
                 if work.flushes != epoch { break }
             }
             if work.flushes != epoch { break }
@@ -42,7 +44,8 @@ extension LazyDFA {
         return true
     }
 
-    /// Searches the rest of one lane on its own. Returns false if the DFA gave up.
+    /// Searches the rest of one lane (about a quarter of the text) without interleaving it with the
+    /// others. Returns false if the DFA gave up because it built too many states.
     private mutating func finish(
         _ bytes: UnsafeRawBufferPointer, from start: Int, _ first: UInt32, to end: Int,
         _ offsets: inout [Int], _ poller: inout CancellationPoller
@@ -61,8 +64,8 @@ extension LazyDFA {
         }
     }
 
-    /// Advances one lane by up to four bytes, building missing states. Returns false if the DFA
-    /// gave up.
+    /// Advances one lane (one of four interleaved parts of the text) by up to four bytes, building
+    /// missing DFA states. Returns false if the DFA gave up because it built too many.
     private mutating func step(
         _ lanes: inout Lanes, _ lane: Int, _ bytes: UnsafeRawBufferPointer, _ found: inout [[Int]]
     ) -> Bool {
@@ -96,8 +99,9 @@ extension LazyDFA {
         return true
     }
 
-    /// Advances all lanes, four bytes at a time. Returns true if a lane reaches an unknown or match
-    /// state within its next four bytes, and false if a lane has too few bytes left.
+    /// Advances the DFA in all four lanes (parts of the text), four bytes at a time. Returns true
+    /// if a lane reaches a match or an uncomputed transition within its next four bytes, and false
+    /// if a lane has too few bytes left.
     private mutating func runInterleaved(
         _ bytes: UnsafeRawBufferPointer, _ lanes: inout Lanes
     ) -> Bool {
@@ -139,7 +143,8 @@ extension LazyDFA {
     }
 }
 
-/// The current offset, end offset and DFA state of each of the four lanes.
+/// The current offset, end offset and DFA state of each of the four lanes, the parts of a text that
+/// are searched in one interleaved loop.
 private struct Lanes {
     var index: SIMD4<Int>
     var end: SIMD4<Int>

@@ -38,8 +38,8 @@ struct LazyDFA: Sendable {
     private var cache: [[UInt32]: UInt32] = [:]
     private var setBytes = 0
     private(set) var lineStart: UInt32 = 0
-    /// The state with no partial match in progress. `accelerator` finds the bytes that leave it, if
-    /// they are few.
+    /// The DFA state with no partial match in progress. In this state, `accelerator` skips to the
+    /// next byte that can start a match, if such bytes are few.
     private(set) var idleState: UInt32 = 0
     let accelerator: ByteRangeScanner?
     private(set) var work = Work()
@@ -120,8 +120,8 @@ struct LazyDFA: Sendable {
         }
     }
 
-    /// Follows cached transitions from `index` until `end` or until a byte leads to the unknown or
-    /// match state, which it returns.
+    /// Follows cached transitions from `index` until `end`, or until a byte leads to the match
+    /// state or to the placeholder for a transition not yet computed. Returns that state.
     private func run(
         _ bytes: UnsafeRawBufferPointer, _ index: inout Int, _ end: Int, _ current: inout UInt32
     ) -> UInt32 {

@@ -19,7 +19,8 @@ struct MatchSpanFinder: Sendable {
     /// including its end.
     private var window = 0..<0
     private var stateIDs: [UInt32] = []
-    /// The windows after the current one, as a stack with the next window on top.
+    /// The parts of a long line that follow the one being searched, as a stack with the next part
+    /// on top.
     private var pendingWindows: [Window] = []
 
     init(_ automaton: GlushkovNFA) {
@@ -47,8 +48,8 @@ struct MatchSpanFinder: Sendable {
         return spans
     }
 
-    /// Runs the reverse DFA over the line one window at a time, from the end, which leaves the
-    /// first window loaded.
+    /// Runs the reverse DFA over the line from its end, one bounded byte range (window) at a time.
+    /// Afterwards `stateIDs` holds the states for the line's first window.
     private mutating func readBackwards(
         _ bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
         _ poller: inout CancellationPoller
@@ -80,8 +81,9 @@ struct MatchSpanFinder: Sendable {
             &poller)
     }
 
-    /// Loads the next window if `index` is at the end of the current one. Returns false at the end
-    /// of the line or if the search was stopped.
+    /// Computes the reverse DFA states for the next window (part of a long line) if `index` is at
+    /// the end of the current one. Returns false at the end of the line or if the search was
+    /// stopped.
     private mutating func loadNextWindow(
         at index: Int, of bytes: UnsafeRawBufferPointer, _ poller: inout CancellationPoller
     ) -> Bool {
@@ -101,8 +103,8 @@ struct MatchSpanFinder: Sendable {
                 return nil
             }
         }
-        // After an empty match the search resumes one byte later, so another empty match may lie
-        // inside a scalar.
+        // After an empty match the search resumes one byte later, possibly in the middle of a
+        // multi-byte scalar, where only another empty match can occur.
         while index < window.upperBound, stateIDs[index - window.lowerBound] == ReverseDFA.none {
             if isEmptyMatch(after: .invalid, before: .invalid) { return index..<index }
             index += 1
@@ -122,8 +124,9 @@ struct MatchSpanFinder: Sendable {
         }
     }
 
-    /// Advances `index` to the next match start in the current window, or returns false with
-    /// `index` at the window's end. `before` tracks the kind of the preceding character, as a bit.
+    /// Advances `index` to the next match start in `window`, the loaded part of the line, or
+    /// returns false with `index` at the window's end. `before` tracks the `CharacterKind` of the
+    /// preceding character, as a bit.
     private func advanceToMatchStart(from index: inout Int, _ before: inout UInt8) -> Bool {
         var offset = index - window.lowerBound
         defer { index = window.lowerBound + offset }

@@ -7,7 +7,8 @@
 struct ReverseDFA: Sendable {
     /// A set of NFA positions and the kind of the character at the same offset.
     struct State: Hashable, Sendable {
-        /// The positions that consume the scalar at this offset and can complete a match.
+        /// A bit set of the NFA states that consume the scalar at this offset and can still
+        /// complete a match.
         var positions: [UInt64]
         /// The kind of the character that starts at this offset.
         var kind: CharacterKind
@@ -24,11 +25,12 @@ struct ReverseDFA: Sendable {
     private let stride: Int
     private var table: [UInt32] = []
     private var cache: [State: UInt32] = [:]
-    /// The position sets of all states, concatenated. `kinds` holds each state's character kind as
-    /// a bit.
+    /// The NFA state bit sets of all DFA states, concatenated. `kinds` holds each DFA state's
+    /// `CharacterKind` as a bit.
     private var positions: [UInt64] = []
     private(set) var kinds: [UInt8] = []
-    /// For each state, one bit for each kind of preceding character after which a match can start.
+    /// For each DFA state, a bit mask of the `CharacterKind` values of the preceding character that
+    /// allow a match to start there.
     private(set) var matchStarts: [UInt8] = []
     private var successors: [UInt64]
     /// The number of states built so far, for tests of the complexity bounds.
@@ -42,13 +44,14 @@ struct ReverseDFA: Sendable {
         reset()
     }
 
-    /// The number of bytes of a line that are read at a time. It is smaller when position sets are
-    /// large.
+    /// The number of bytes of a line that are read at a time. It is smaller for a large NFA, whose
+    /// state sets take more memory.
     var windowLength: Int { max(1 << 10, min(64 << 10, (1 << 20) / masks.words)) }
 
     var classes: ScalarClasses { masks.classes }
 
-    /// The state at the end of a line, where no position can consume a scalar.
+    /// The DFA state at the end of a line. Its set of NFA states is empty, because no scalar is
+    /// left to consume.
     var lineEnd: State {
         State(positions: Array(repeating: 0, count: masks.words), kind: .lineEdge)
     }

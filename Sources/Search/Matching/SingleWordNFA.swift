@@ -2,7 +2,8 @@
 /// in one machine word.
 struct SingleWordNFA: Sendable {
     struct Shift: Sendable {
-        /// The shift in positions. Negative values lead to earlier positions.
+        /// The number of bits by which the set of NFA states is shifted. Negative values lead to
+        /// lower-numbered states.
         var distance: Int
         var sources: UInt64
     }

@@ -86,8 +86,9 @@ extension PatternParser {
         return ScalarSet(ranges)
     }
 
-    /// Counts ranges against `PatternLimits.maxClassRanges`, because even a short pattern can build
-    /// many large classes.
+    /// Adds `ranges` to the number of scalar ranges that the pattern has built, which
+    /// `PatternLimits.maxClassRanges` bounds, because even a short pattern can build many large
+    /// character classes.
     private mutating func charge(_ ranges: Int) throws(PatternError) {
         classRangeCount += flags.ignoresCase ? 2 * ranges : ranges
         guard classRangeCount <= PatternLimits.maxClassRanges else {

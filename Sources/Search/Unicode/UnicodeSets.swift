@@ -71,7 +71,8 @@ enum UnicodeSets {
     }
 
     private static func categorySet(_ name: String) -> ScalarSet? {
-        // Scalars outside `spans` are unassigned or for private use.
+        // The private-use and unassigned categories are special cases, because they include code
+        // points outside the ranges (`spans`) that are scanned to build the other categories.
         if name == "co" || name == "privateuse" {
             return ScalarSet([0xe000...0xf8ff, 0xf0000...0xffffd, 0x100000...0x10fffd])
         }

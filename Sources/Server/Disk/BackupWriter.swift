@@ -107,7 +107,8 @@ package struct BackupManifest: Hashable, Sendable {
     /// Total size of the values, in bytes.
     package let bytes: Int
     package let files: Int
-    /// Number of partitions that the backup lacks.
+    /// Number of partitions whose keys are missing from the backup, because none of their replicas
+    /// was reachable.
     package let missing: Int
 
     package static let fileName = "manifest"

@@ -61,7 +61,8 @@ enum DurableFile {
         if stat(reserve, &status) != 0 || status.st_size < size {
             let descriptor = open(reserve, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
             if descriptor >= 0 {
-                // If the disk is full, a later call allocates the reserve.
+                // The reserve file holds disk space for a later replacement. If the disk is too
+                // full to allocate it now, the next call tries again.
                 _ = posix_fallocate(descriptor, 0, off_t(2 * size))
                 close(descriptor)
             }

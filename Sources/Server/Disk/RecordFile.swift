@@ -20,8 +20,8 @@ package struct RecordFile: Sendable {
 
     private static let magic = Array("GRVRECS2".utf8)
 
-    /// Encodes a file header: magic bytes, serial number, node ID, capacity in bytes and a checksum
-    /// of those, padded with zeroes.
+    /// Encodes the header of a write-ahead log file: magic bytes, the segment's serial number, node
+    /// ID, capacity in bytes and a checksum of those fields, padded with zeroes.
     static func header(_ serial: UInt64, _ owner: NodeID, _ capacity: Int) -> [UInt8] {
         var header = ByteWriter(capacity: SegmentFileFormat.headerSize)
         header.write(raw: magic)

@@ -4,8 +4,9 @@ import GrepvineTransport
 /// Group commit for `--fsync always`. Replies are held until their records are synced. During a
 /// slow fsync the node continues to serve requests, and the next fsync covers all of them.
 extension Server {
-    /// Returns the offset (see `Connection.outputEnd`) up to which a session's output may be sent.
-    /// If more output exists, the session is queued for the next fsync.
+    /// Returns the offset in a session's output (see `Connection.outputEnd`) up to which replies
+    /// may be sent without waiting for an fsync. If there are replies beyond it, the session is
+    /// queued for the next fsync.
     func durableOutputEnd(of session: ServerSession) -> UInt64 {
         guard let wal = writeAheadLog, wal.policy == .always else { return .max }
         let end = session.connection.outputEnd
@@ -33,8 +34,9 @@ extension Server {
             syncingSessions.append((session, session.connection.outputEnd))
         }
         sessionsAwaitingSync.removeAll(keepingCapacity: true)
-        // Sync on this thread if the disk is fast, because waking the disk thread would take as
-        // long, or if the disk thread is busy, for example with deleting files.
+        // Leave the fsync to the disk thread only if the disk is slow and that thread is idle.
+        // Otherwise sync here: a fast fsync takes no longer than waking the thread, and a busy
+        // thread may be deleting files.
         if wal.hasUnsynced, !wal.isSyncFast, !isDiskBusy {
             post(.sync(wal.takeUnsyncedFiles()))
         } else if !wal.hasUnsynced || syncNow(wal) {

@@ -10,8 +10,8 @@ extension Server {
     /// An fsync that takes longer than this is logged as slow. With the `batch` policy it widens
     /// the window of writes that a power failure can lose.
     private static let slowSyncThreshold = Duration.seconds(1)
-    /// Interval between routine checkpoints, so that one checkpoint lets many freed segments be
-    /// deleted.
+    /// Interval between routine checkpoints. The log file of a freed segment is deleted only after
+    /// a checkpoint, so waiting lets one checkpoint cover many such files.
     private static let checkpointInterval = Duration.seconds(2)
 
     /// Writes appended records to the WAL. Must be called before any output is sent. On failure it
@@ -54,8 +54,8 @@ extension Server {
         }
     }
 
-    /// Writes the startup checkpoint before any request is served. It clears the clean-shutdown
-    /// flag, so that a crash of this boot is detected.
+    /// Writes the startup checkpoint before any request is served. This clears the clean-shutdown
+    /// flag on disk, so that the next start can tell if this run crashed.
     func openWAL() throws(DataDirectoryError) {
         guard let wal = writeAheadLog else { return }
         nextCheckpoint = now.instant + Self.checkpointInterval
@@ -85,8 +85,8 @@ extension Server {
         stopDeadline = now.instant
     }
 
-    /// The time of the next fsync or checkpoint. There is none while the disk thread is busy,
-    /// because its report wakes the loop.
+    /// When the next fsync or checkpoint is due. Nothing is due while the disk thread is busy,
+    /// because that thread wakes the event loop when it finishes.
     var nextDiskWork: Instant {
         guard let wal = writeAheadLog, !isDiskBusy else { return .distantFuture }
         if node.needsCheckpoint { return now.instant }
@@ -129,8 +129,9 @@ extension Server {
 
     private func writeCheckpoint(_ wal: WriteAheadLog) {
         nextCheckpoint = now.instant + Self.checkpointInterval
-        // A checkpoint may refer only to records that are already in the WAL. With the `always`
-        // policy, sync first so that held replies do not also wait for the checkpoint.
+        // A checkpoint may refer only to records that are already in the WAL. With `--fsync
+        // always`, sync first, so that replies waiting for an fsync do not also wait for the
+        // checkpoint.
         guard writeWAL(), wal.policy != .always || syncNow(wal) else { return }
         let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: false)
         let unsynced = wal.takeUnsyncedFiles()

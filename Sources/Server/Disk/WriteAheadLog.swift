@@ -26,22 +26,22 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
     private var descriptors: [UInt64: Int32] = [:]
     /// Serial numbers of the files that have been written since their last fsync.
     private var unsynced: Set<UInt64> = []
-    /// Serial numbers of sealed files, which stay open until they are synced. Their descriptors
-    /// then move to `pendingClose`.
+    /// Serial numbers of sealed log files (those that take no more appends), which stay open until
+    /// they are synced. Their descriptors then move to `pendingClose`.
     private var sealed: [UInt64] = []
     private var pendingClose: [Int32] = []
     /// Descriptor of the directory, which must be synced after a file is created.
     private let directoryDescriptor: Int32
     private var hasNewFiles = false
-    /// The current failure to allocate a file: its reason, the segment size in bytes, and when to
-    /// retry segments of that size or larger.
+    /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
+    /// when to try again for that size or larger.
     private(set) var allocationFailure: (reason: String, size: Int, retryAt: Instant)?
     /// The most recent allocation failure, retained for status reports.
     private var lastAllocationFailure: (reason: String, size: Int, time: Instant)?
-    /// Size of each file in bytes, by serial.
+    /// Size of each log file in bytes, by the file's serial number.
     private var sizes: [UInt64: Int] = [:]
-    /// Offset up to which each file has been written or zero-filled. Syncing a write below it is a
-    /// third faster, because no file system metadata changes.
+    /// Offset up to which each log file has been written or zero-filled. An fsync of data below
+    /// that offset is a third faster, because no file system metadata changes.
     private var zeroFilledEnd: [UInt64: Int] = [:]
     private static let zeroes = [UInt8](repeating: 0, count: 1 << 20)
     private var bytesWritten: UInt64 = 0
@@ -181,7 +181,8 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
         if let failed { throw failed }
     }
 
-    /// Writes up to 1 MiB of zeroes after `end` to speed up the following fsyncs.
+    /// Writes up to 1 MiB of zeroes after offset `end` of a log file. Later records overwrite them,
+    /// and sync faster because no file system metadata changes.
     private func zeroFill(_ serial: UInt64, _ descriptor: Int32, after end: Int) -> Bool {
         guard end >= zeroFilledEnd[serial] ?? 0, let size = sizes[serial] else { return true }
         let count = min(Self.zeroes.count, size - end)
@@ -204,11 +205,12 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
             + (hasNewFiles ? [directoryDescriptor] : [])
     }
 
-    /// Whether so many sealed files are still open that they should be synced and closed now.
+    /// Whether so many sealed log files (those that take no more appends) are still open that they
+    /// should be synced and closed now.
     var hasTooManySealedFiles: Bool { sealed.count > 64 }
 
-    /// Closes the sealed files. Call this only after the descriptors from `takeUnsyncedFiles` have
-    /// been synced.
+    /// Closes the log files that take no more appends. Call this only after the descriptors from
+    /// `takeUnsyncedFiles` have been synced.
     func closeSealedFiles() {
         for descriptor in pendingClose { close(descriptor) }
         pendingClose = []
@@ -228,13 +230,13 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
         averageSyncTime = (averageSyncTime + time) / 2
     }
 
-    /// Whether an fsync currently takes no longer than a handoff to the disk thread.
+    /// Whether an fsync currently takes no longer than passing the job to the disk thread would.
     var isSyncFast: Bool { averageSyncTime < .microseconds(500) }
 
     var metrics: DiskMetrics {
         let free = freeBytes
-        // An old failure is still reported if space is still short, because no allocation may have
-        // been attempted since.
+        // A failure to allocate a log file is reported for ten seconds, and after that for as long
+        // as the file would still not fit, because no allocation may have been attempted since.
         let allocationFailure = lastAllocationFailure.flatMap { allocationFailure in
             let isRecent = SystemClock.now().instant < allocationFailure.time + .seconds(10)
             return isRecent || free < allocationFailure.size ? allocationFailure.reason : nil
@@ -352,8 +354,9 @@ extension WriteAheadLog {
             isIntact: isIntact && missing.isEmpty && !isTruncated)
     }
 
-    /// Reads the checkpoint, or returns nil if it is missing or invalid. The node then uses its
-    /// records anyway, but recovers from other replicas before it counts towards quorums.
+    /// Reads the checkpoint, or returns nil if it is missing or invalid. Without a checkpoint the
+    /// node still loads its log files, but must recover from other replicas before it counts
+    /// towards quorums.
     private func readCheckpoint(_ log: (LogEvent) -> Void) throws(DataDirectoryError) -> Checkpoint?
     {
         let path = "\(directory)/\(Self.checkpointFileName)"

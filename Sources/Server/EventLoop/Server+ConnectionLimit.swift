@@ -12,22 +12,24 @@ import GrepvineTransport
 
 /// Enforces `maxConnections` and the file descriptor limit.
 extension Server {
-    /// Number of connections accepted above the client limit, per front end. When all slots are
-    /// used, a new connection replaces the oldest, so idle connections cannot lock out a health
-    /// check, a tool, or a peer that has not completed its handshake.
+    /// Number of extra connections accepted above the client limit, per protocol (Redis, RPC,
+    /// HTTP). When all are in use, a new connection replaces the oldest, so idle connections cannot
+    /// lock out a health check, a tool, or a peer that has not completed its handshake.
     private static let overflowSlots = 64
 
-    /// File descriptors reserved for peers, files and overflow connections.
+    /// File descriptors reserved for peers, files and the extra connections accepted above the
+    /// client limit.
     private static let reservedDescriptors = 512
 
-    /// Number of inbound connections, excluding identified peers and overflow connections.
+    /// Number of inbound connections, excluding those of identified peers and those accepted above
+    /// the client limit.
     var clientCount: Int {
         sessions.count - links.count - peerSessionCount
             - overflowSessions.values.reduce(0) { $0 + $1.count }
     }
 
-    /// Puts a connection above the client limit into an overflow slot. A Redis client gets an error
-    /// and is disconnected; RPC and HTTP clients are served.
+    /// Handles a connection that arrives above the client limit, using one of a few spare slots. A
+    /// Redis client gets an error and is disconnected; RPC and HTTP clients are served.
     func admitOverLimit(_ session: ServerSession) {
         node.context.warn(
             "clients-at-limit",
@@ -73,8 +75,8 @@ extension Server {
                 ]))
     }
 
-    /// Updates the process statistics reported by INFO and the metrics endpoint, and releases the
-    /// pages of cold values if the process exceeds its memory limit.
+    /// Updates the process statistics reported by INFO and the metrics endpoint. If the process
+    /// exceeds its memory limit, also releases the memory pages of values that are spilled to disk.
     func updateProcessMetrics() {
         var metrics = ProcessMetrics()
         metrics.id = getpid()

@@ -4,7 +4,8 @@ import GrepvineFrontends
 import GrepvineScan
 import GrepvineTransport
 
-/// Executes the effects that the node's state machine returns.
+/// Executes the effects of the node's state machine: the actions, such as sending a reply, that it
+/// asks the server to perform.
 extension Server {
     /// Executes all pending effects in order, then sends the resulting frames, replies and
     /// datagrams in batched system calls.
@@ -19,8 +20,8 @@ extension Server {
         datagrams.flush()
     }
 
-    /// Flushes the dirty sessions. A session that is marked dirty during the flush is left for the
-    /// next pass.
+    /// Sends the pending output of the sessions marked dirty. A session that is marked dirty
+    /// meanwhile is left for the next call.
     private func flushDirtySessions() {
         let count = dirtySessions.count
         for index in 0..<count { flush(dirtySessions[index]) }
@@ -171,9 +172,9 @@ extension Server {
     /// in the peer's outbox, where they make the node apply backpressure.
     private static let maxPeerOutputBytes = 1 << 20
 
-    /// Moves frames from each peer's outbox to its connection. Without a connection the frames are
-    /// discarded, because the node knows that the link is down, unless the peer has connected to
-    /// this node and the reverse connection is still being established.
+    /// Moves the frames queued for each peer to the outbound connection to that peer. If the
+    /// connection is not up, the frames are discarded, since the node knows that the link is down.
+    /// They are kept only while this node is still connecting back to a peer that connected first.
     private func sendFrames() {
         for index in node.context.peers.all.indices {
             let outbox = node.context.peers.all[index].outbox

@@ -92,7 +92,8 @@ extension Server {
         node.context.metrics.chaos = faultFilter?.counts
     }
 
-    /// Delivers one delayed item. A frame is dropped if its connection has been closed.
+    /// Delivers one datagram or frame that fault injection has delayed. A frame is dropped if its
+    /// connection has been closed.
     private func releaseDelayedTraffic(_ item: DelayQueue.Item) {
         switch item.destination {
         case .outgoingDatagram(let address): datagrams.send(item.bytes, to: address)

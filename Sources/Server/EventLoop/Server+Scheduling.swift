@@ -15,9 +15,9 @@ extension Server {
         queue.append(session)
     }
 
-    /// Resumes the sessions that used up their share of the last iteration, and as many throttled
-    /// sessions as the node has capacity for. A session that is throttled again goes to the back of
-    /// the queue.
+    /// Resumes the sessions that had work left after the last loop iteration, then as many sessions
+    /// paused by backpressure as the node has capacity for. A session that is paused again goes to
+    /// the back of the queue.
     func resumeQueuedSessions() {
         let ready = runnableSessions
         runnableSessions = []
@@ -52,10 +52,10 @@ extension Server {
     }
 }
 
-/// Asynchronous reads of cold values.
+/// Asynchronous reads of cold values, which have been spilled to disk.
 extension Server {
-    /// Asks the cold read thread to page in the values, and resumes the session when they are in
-    /// memory.
+    /// Asks a worker thread to page in values that were spilled to disk, and resumes the session
+    /// when they are in memory.
     func read(_ values: [ColdValue], for session: ServerSession) {
         node.context.metrics.coldReads += UInt64(values.count)
         let job = ColdReadThread.Job(session: session.id, values: values)
@@ -89,7 +89,8 @@ extension Server {
         session.connection.input.removeAll()
         session.connection.finishSending()
         session.interest = [.read, .edgeTriggered]
-        // Re-arming makes epoll report data that has already arrived.
+        // Registering the socket again makes edge-triggered epoll report data that has already
+        // arrived.
         try? poller.modify(
             session.connection.descriptor, token: session.id, interest: session.interest)
     }

@@ -122,9 +122,9 @@ extension Server {
             session.connection.descriptor, token: session.id, interest: session.interest)
     }
 
-    /// Executes the commands read from Redis clients in this loop iteration. All their keys are
-    /// prefetched first, so that cache misses overlap. Replies are sent immediately where possible,
-    /// so that one client can proceed while the next one's commands execute.
+    /// Executes the commands received from Redis clients in this loop iteration. All their keys are
+    /// prefetched first, so that CPU cache misses overlap. Replies are sent immediately where
+    /// possible, so that one client can proceed while the next one's commands execute.
     func executeReadCommands() {
         guard !sessionsWithInput.isEmpty else { return }
         if prefetches.count > 1 {
@@ -134,10 +134,10 @@ extension Server {
         for session in sessionsWithInput {
             session.receive(node: &node)
             trackPartialInput(session)
-            // There is nothing to send or re-arm until the other replicas have replied.
+            // The session's commands are waiting for other replicas, so it needs no flush yet.
             if session.connection.output.isEmpty, session.isWaiting, !session.isPaused { continue }
-            // With persistence, flushing is deferred so that the writes of all sessions reach the
-            // WAL together.
+            // With a write-ahead log, replies are sent later in the loop iteration, so that the
+            // records of all sessions are written to the log together.
             if node.context.isDrained, !session.isDirty, writeAheadLog == nil {
                 flush(session)
             } else {
@@ -228,9 +228,9 @@ extension Server {
         try? poller.modify(session.connection.descriptor, token: session.id, interest: interest)
     }
 
-    /// Returns whether to keep reading from a client that is not reading its replies, up to the
-    /// read-ahead limits. Otherwise a client that sends its entire pipeline first would deadlock
-    /// (design decision 0024).
+    /// Returns whether to keep buffering input from a client that is not reading its replies,
+    /// within per-client and total byte limits. Otherwise a client that sends its entire pipeline
+    /// before reading would deadlock (design decision 0024).
     private func mayReadAhead(of session: ServerSession) -> Bool {
         let bytes = session.isOutputBacklogged ? session.connection.input.count : 0
         readAhead += bytes - session.readAhead
@@ -298,8 +298,8 @@ extension Server {
         }
     }
 
-    /// Minimum transfer rate at which a large request or reply may take longer than the client
-    /// timeout.
+    /// A client that sends a request or reads a reply at least this fast is not disconnected, even
+    /// if the transfer outlasts the client timeout.
     private static let minBytesPerSecond: Int64 = 1024
 
     /// Returns whether a transfer stayed below the minimum rate for one client timeout. Each

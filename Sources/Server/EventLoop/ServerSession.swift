@@ -6,7 +6,8 @@ import GrepvineTransport
 
 /// One connection of the event loop: its socket, its protocol handler and its scheduling state.
 final class ServerSession {
-    // Only the event loop thread uses a session, and exclusivity checks would cost a few percent.
+    // Swift's run-time exclusivity checks are off for the properties below: only the event loop
+    // thread uses a session, and the checks would cost a few percent.
     /// The protocol handler. Exactly one of these four properties is non-nil.
     @exclusivity(unchecked) private var resp: RedisConnection?
     @exclusivity(unchecked) private var rpc: RPCSession?
@@ -39,18 +40,22 @@ final class ServerSession {
     @exclusivity(unchecked) var lingeringSince: Instant?
     /// The last loop iteration in which the session resumed processing its buffered input.
     @exclusivity(unchecked) var lastResumedIteration: UInt64 = 0
-    /// Whether the session is in the server's runnable or throttled queue.
+    /// Whether the session is already in one of the server's queues of sessions to resume
+    /// (`runnableSessions` or `throttledSessions`).
     @exclusivity(unchecked) var isQueued = false
     /// When an incomplete command started waiting for more input, and the total bytes received by
     /// then.
     @exclusivity(unchecked) var partialInput: (since: Instant, bytes: UInt64)?
-    /// The offset (see `Connection.outputEnd`) up to which output no longer waits for an fsync.
+    /// The offset in the output (see `Connection.outputEnd`) up to which replies are covered by a
+    /// completed fsync and may be sent.
     @exclusivity(unchecked) var durableEnd: UInt64 = 0
     /// Whether the session is queued for the next fsync.
     @exclusivity(unchecked) var isAwaitingSync = false
-    /// This session's share of the server's `readAhead` total, in bytes.
+    /// Bytes of input buffered from this client while it is not reading its replies. They count
+    /// towards the server's `readAhead` total.
     @exclusivity(unchecked) var readAhead = 0
-    /// When output became blocked on the socket, and the value of `progress` at that time.
+    /// When the socket stopped accepting output, and the bytes transferred by then (`progress`).
+    /// Used to detect a client that reads too slowly.
     @exclusivity(unchecked) var stalledOutput: (since: Instant, bytes: UInt64)?
 
     init(_ connection: Connection, resp: RedisConnection) {
@@ -100,8 +105,8 @@ final class ServerSession {
     /// Whether the client's next request waits for the node to have capacity.
     var isThrottled: Bool { resp?.isThrottled ?? rpc?.isThrottled ?? false }
 
-    /// Returns the cold values that must be read from disk before the next commands can run. Each
-    /// set is returned only once.
+    /// Returns the values that must be loaded from disk before the client's next commands can run.
+    /// A repeated call does not return the same values again.
     func takeAwaitedValues() -> [ColdValue]? {
         if let resp { return resp.coldValueWait.takeValuesToLoad() }
         return rpc?.coldValueWait.takeValuesToLoad()
@@ -112,7 +117,8 @@ final class ServerSession {
         rpc?.coldValueWait.finish()
     }
 
-    /// Processes frames that come from fault injection instead of the connection's input buffer.
+    /// Processes frames passed on by the fault injector, instead of those in the connection's input
+    /// buffer.
     func receive(frames: inout IOBuffer, node: inout Node) {
         rpc?.receive(&frames, node: &node, output: &connection.output, canDefer: false)
         isClosing = isClosing || rpc?.state == .closing
@@ -131,7 +137,7 @@ final class ServerSession {
         }
     }
 
-    /// Delivers the replies to a Redis client's fast path GETs and SETs that completed
+    /// Delivers the replies to a Redis client's plain GETs and SETs (the fast path) that completed
     /// asynchronously.
     func deliver(_ run: Range<Int>, of replies: borrowing FastPathReplies, node: inout Node) {
         guard let resp else { return }
@@ -181,8 +187,8 @@ final class ServerSession {
         return isLongRunning && connection.input.count < Self.maxInputWhileBlocked
     }
 
-    /// Whether a Redis client's unread replies have reached the pause threshold. Many client
-    /// libraries send an entire pipeline before they read any reply.
+    /// Whether so many replies to a Redis client are unsent that its commands are paused. This
+    /// happens because many client libraries send an entire pipeline before they read any reply.
     var isOutputBacklogged: Bool {
         resp != nil && !isClosing && connection.output.count >= RedisConnection.outputHighWaterMark
     }

@@ -1,10 +1,11 @@
 import GrepvineStorage
 import GrepvineTransport
 
-/// Worker thread that pages in cold values from disk while the node's thread serves other clients.
+/// Worker thread that pages in cold values (those spilled to disk) while the node's thread serves
+/// other clients.
 final class ColdReadThread: @unchecked Sendable {
     // Sendable: all state is immutable except `worker`, which only the node's thread uses.
-    /// The cold values that one session is waiting for.
+    /// The values on disk that one session is waiting for.
     struct Job: Sendable {
         /// ID of the waiting session.
         let session: UInt64

@@ -30,7 +30,8 @@ final class DiskThread: @unchecked Sendable {
     /// The result of a job, sent back to the node's thread.
     enum Report: Sendable {
         case synced(Duration)
-        /// A checkpoint is durable. It covers the metadata records up to this sequence number.
+        /// A checkpoint is now durable. It includes the node's metadata records (logged state other
+        /// than keys and values) up to this sequence number.
         case checkpointWritten(metadataSequence: UInt64)
         case failed(DataDirectoryError)
     }
@@ -43,7 +44,8 @@ final class DiskThread: @unchecked Sendable {
 
     func start(name: String) { worker = WorkerThread("\(name)-disk") { self.run() } }
 
-    /// Queues a job. The caller must wait for its report before posting the next one.
+    /// Queues a job for the disk thread. The caller must wait for the job's `Report` before posting
+    /// the next one.
     func post(_ job: Job) -> Bool { jobs.post(job) }
 
     /// Finishes the queued jobs and joins the thread.

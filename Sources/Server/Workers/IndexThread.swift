@@ -15,8 +15,10 @@ final class IndexThread: @unchecked Sendable {
     /// Queue capacity. The node requests only one index at a time.
     static let capacity = 2
 
-    /// - Parameter directory: Where to store indexes as files to save memory; nil keeps them in
-    ///   memory.
+    /// Creates the index thread's task queue.
+    ///
+    /// - Parameter directory: Where to store trigram indexes as files to save memory; nil keeps
+    ///   them in memory.
     init(reports: Mailbox<IndexReport>, directory: String?) throws(SocketError) {
         self.directory = directory
         self.reports = reports
@@ -36,7 +38,7 @@ final class IndexThread: @unchecked Sendable {
 
     private func run() {
         grepvine_lower_thread_priority(39)
-        // Reused by consecutive builds and released when the thread is idle.
+        // Scratch memory, reused by consecutive index builds and released when the thread is idle.
         var workspace: IndexBuildBuffers?
         func releaseBuffers() {
             guard workspace != nil else { return }

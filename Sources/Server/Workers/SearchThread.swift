@@ -18,15 +18,15 @@ final class SearchThread: @unchecked Sendable {
     private let commands: Mailbox<Command>
     private let reports: Mailbox<SearchReport>
     private let lock = Lock()
-    /// Guarded by `lock`.
+    /// IDs of the searches to cancel. Guarded by `lock`.
     private var cancelledIDs: Set<UInt64> = []
     private var isStopping = false
     private var scheduler = SearchScheduler()
     private var worker: WorkerThread?
     private var lastYield = SystemClock.instant()
 
-    /// How long the thread runs before it yields the CPU. Without yielding, the kernel may keep the
-    /// node's thread waiting until the next scheduler tick, milliseconds after it wakes.
+    /// How long the search thread runs before it yields the CPU. Without yielding, the node's
+    /// thread could wake up and then wait milliseconds for the kernel's next scheduler tick.
     private static let yieldInterval = Duration.microseconds(50)
 
     init(reports: Mailbox<SearchReport>, capacity: Int) throws(SocketError) {
@@ -58,8 +58,9 @@ final class SearchThread: @unchecked Sendable {
     }
 
     private func run() {
-        // A third of the node thread's scheduling weight gives requests priority without starving
-        // searches. The time slice is short because yielding forfeits the rest of it.
+        // Run at nice 5, a third of the node thread's scheduling weight, so that requests have
+        // priority but searches do not starve. Use a short time slice, because each yield forfeits
+        // the rest of the slice.
         grepvine_lower_thread_priority(5)
         grepvine_shorten_time_slice()
         guard let poller = try? Poller(capacity: 1),
@@ -69,8 +70,8 @@ final class SearchThread: @unchecked Sendable {
         while !mustStop {
             _ = try? poller.wait(timeout: scheduler.hasWork ? .zero : .seconds(1))
             commands.wakeup.clear()
-            // Take the cancellations before the commands, so that each cancelled search has been
-            // opened by the time it is cancelled.
+            // Fetch the cancellations before the queued commands. Otherwise a cancellation could be
+            // handled before the command that starts its search.
             let cancelled = takeCancelled()
             commands.drain(into: &batch)
             for command in batch { perform(command) }

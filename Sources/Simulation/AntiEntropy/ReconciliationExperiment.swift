@@ -10,12 +10,12 @@ package final class ReconciliationExperiment {
         package let differences: Int
         /// Number of reconciliation exchanges, each covering several partitions.
         package let exchanges: Int
-        /// Bytes of Merkle tree hashes. `sketchBytes` counts the sketches and lists of partition
-        /// contents.
+        /// Bytes of Merkle tree hashes sent. `sketchBytes` counts the set reconciliation traffic:
+        /// IBLT sketches and full lists of a partition's entries.
         package let digestBytes: Int
         package let sketchBytes: Int
         package let recordBytes: Int
-        /// Time from the last differing write until the replicas were in sync.
+        /// Time from the last write that made the replicas differ until they were in sync again.
         package let time: Duration
         /// Whether the replicas converged.
         package let isComplete: Bool
@@ -38,8 +38,9 @@ package final class ReconciliationExperiment {
         _ = runUntilInSync()
     }
 
-    /// Writes each of `differences` new records to one random replica, and measures anti-entropy
-    /// until both are in sync. The records stay, so the data set grows with each row.
+    /// Measures one row of the result table: writes each of `differences` new records to one random
+    /// replica, and runs anti-entropy until both are in sync. The records stay, so the data set
+    /// grows with each call.
     package func row(differences: Int) -> Row {
         let before = total()
         for _ in 0..<differences { write(nextWrite(), at: Int.random(in: 0..<2, using: &random)) }

@@ -25,7 +25,8 @@ package struct HistoryChecker {
         package let kind: Kind
         package let key: Key
         package let level: Consistency
-        /// Whether a read passes the key's committed version as its minimum version.
+        /// Whether a read demands at least the key's committed version: the newest that a QUORUM or
+        /// ALL operation has returned.
         package let usesMinVersion: Bool
 
         package init(
@@ -37,7 +38,8 @@ package struct HistoryChecker {
             self.usesMinVersion = usesMinVersion
         }
 
-        /// Whether the operation must observe every version committed before its invocation.
+        /// Whether the operation must observe every version that a QUORUM or ALL operation returned
+        /// before this one was invoked.
         var mustSeeCommitted: Bool { level != .one || usesMinVersion }
     }
 
@@ -56,9 +58,11 @@ package struct HistoryChecker {
     private struct Call {
         let operation: Operation
         let invokedAt: WallTime
-        /// The key's newest committed version at the time of invocation.
+        /// The newest version of the key that a QUORUM or ALL operation had returned when this call
+        /// was invoked.
         let committedVersion: Version
-        /// The newest version that a read had found deleted. It must not reappear.
+        /// The newest version of the key that a read had found deleted when this call was invoked.
+        /// That version must not reappear.
         let deletedVersion: Version
         var hasEnded = false
     }
@@ -66,7 +70,7 @@ package struct HistoryChecker {
     /// A delete or an expiry that can explain a read which finds no value.
     private struct Removal {
         let call: Int
-        /// The version of the write; nil while it is unknown.
+        /// The version of the delete, or of the write that set the expiry; nil while it is unknown.
         var version: Version?
         /// When the value expires; nil for a delete, which takes effect immediately.
         let expiry: WallTime?
@@ -82,7 +86,7 @@ package struct HistoryChecker {
         }
     }
 
-    /// The versions and removals observed so far for one key.
+    /// The versions, deletes and expiries observed so far for one key.
     private struct KeyHistory {
         var committedVersion = Version.zero
         var deletedVersion = Version.zero
@@ -105,8 +109,8 @@ package struct HistoryChecker {
     private var firstLines: [ValueBytes: Key] = [:]
     private var observedWrites: Set<Int> = []
     private var failedWrites: Set<Int> = []
-    /// Histories for the linearizability check. The entry is nil for a key that has had an expiry
-    /// or a write at ONE.
+    /// Each key's history for the linearizability check. The entry is nil for a key that is
+    /// excluded because it has had an expiry or a write at ONE.
     private var registers: [Key: RegisterHistory?] = [:]
     /// Logical time, advanced by every invocation and completion.
     private var eventIndex = 0
@@ -188,7 +192,8 @@ package struct HistoryChecker {
         }
     }
 
-    /// Returns the newest committed version of a call's key at the time of its invocation.
+    /// Returns the newest version of a call's key that a QUORUM or ALL operation had returned when
+    /// the call was invoked.
     package func committedVersion(of call: Int) -> Version { calls[call].committedVersion }
 
     /// Records that a machine crashed and lost its in-memory state.
@@ -251,8 +256,9 @@ extension HistoryChecker {
         }
     }
 
-    /// Checks a read that found no value. That is valid only if no version was committed, or if a
-    /// delete or expiry at or above the committed version explains it.
+    /// Checks a read that found no value. That is valid only if no QUORUM or ALL operation had
+    /// returned a version of the key, or if a delete or expiry at or above the newest such version
+    /// explains it.
     private mutating func checkMiss(_ number: Int, _ call: Call, at time: WallTime) {
         guard call.operation.mustSeeCommitted, call.committedVersion > .zero else { return }
         guard !allowsEviction else { return }
@@ -266,8 +272,8 @@ extension HistoryChecker {
                 number, call,
                 "lost write: read no value, but \(call.committedVersion) was committed (W2, R2)")
         }
-        // Only deletes are final: an expired value may still be visible on a node whose clock is
-        // behind.
+        // Record the key as deleted for good only if deletes alone explain the miss. An expired
+        // value may still be visible on a node whose clock is behind.
         guard call.operation.level != .one, reasons.allSatisfy({ $0.expiry == nil }) else { return }
         let deletedVersion = keys[key]?.deletedVersion ?? .zero
         keys[key]?.deletedVersion = max(deletedVersion, call.committedVersion)
@@ -278,7 +284,8 @@ extension HistoryChecker {
     ) {
         let key = call.operation.key
         guard receipt.version > .zero else {
-            // The expire command changed nothing, so it counts as a read.
+            // A reply without a version comes from an expire command that changed nothing, so check
+            // it as a read.
             if !receipt.existed { checkMiss(number, call, at: time) }
             return discardRemoval(number, key)
         }

@@ -31,15 +31,16 @@ package struct ListAppendHistory {
     package var transferCount: Int { transfers.count { $0.ended != nil } }
     package var readCount: Int { reads.count }
 
-    /// Records the invocation of a transfer and returns the number that it must append.
+    /// Records the invocation of a transfer (a transaction that appends to several lists) and
+    /// returns the number that it must append.
     package mutating func beginTransfer(to lists: [Int]) -> Int {
         eventIndex += 1
         transfers.append(Transfer(lists: lists, began: eventIndex))
         return transfers.count - 1
     }
 
-    /// Records that a transfer was applied or definitely failed. Do not call this for a transfer
-    /// with an unknown outcome.
+    /// Records that a transfer (a transaction that appends to several lists) was applied or
+    /// definitely failed. Do not call this if the outcome is unknown.
     package mutating func endTransfer(_ number: Int, wasApplied: Bool) {
         eventIndex += 1
         if wasApplied {
@@ -61,7 +62,8 @@ package struct ListAppendHistory {
         reads.append(Read(began: began, ended: eventIndex, found: found))
     }
 
-    /// Returns the anomalies in the history. The last read must have started after all transfers.
+    /// Returns the anomalies in the history. The last read must have started after all appending
+    /// transactions.
     package func violations() -> [String] {
         guard let last = reads.last else { return ["no read of the lists completed"] }
         var anomalies: [String] = []
@@ -103,7 +105,8 @@ package struct ListAppendHistory {
         return anomalies
     }
 
-    /// Returns whether a total order of the transfers agrees with all lists and with real time.
+    /// Returns whether some total order of the appending transactions agrees with all lists and
+    /// with real time.
     private func isSerializable(_ lists: [[Int]]) -> Bool {
         var before: [Int: Set<Int>] = [:]
         for entries in lists {
@@ -113,8 +116,8 @@ package struct ListAppendHistory {
         }
         var remaining = Set(lists.joined())
         while !remaining.isEmpty {
-            // Topological sort: a transfer can be next if no remaining transfer precedes it in a
-            // list or completed before it was invoked.
+            // Topological sort: a transaction can be next if no remaining one precedes it in a list
+            // or completed before it was invoked.
             let firstEnd = remaining.compactMap { transfers[$0].ended }.min() ?? .max
             let next = remaining.filter { number in
                 transfers[number].began < firstEnd
@@ -130,7 +133,8 @@ package struct ListAppendHistory {
 /// Checks the history of one lease for mutual exclusion and for increasing fencing tokens. A client
 /// that requests the lease after a token was issued must get a higher token.
 package struct LeaseHistory {
-    /// One successful acquisition: when it was invoked, completed and released, in nanoseconds.
+    /// One successful acquisition of the lease: when it was invoked, completed and released, in
+    /// nanoseconds.
     private struct Grant {
         let began: Int64
         let ended: Int64
@@ -153,11 +157,12 @@ package struct LeaseHistory {
 
     package var count: Int { grants.count }
 
-    /// The highest token issued so far. Read it when requesting the lease and pass it to
+    /// The highest fencing token issued so far. Read it when requesting the lease and pass it to
     /// `acquired`.
     package var highestToken: UInt64 { highest }
 
-    /// Records and checks a successful acquisition. Returns the number to pass to `release`.
+    /// Records and checks a successful acquisition of the lease. Returns the number to pass to
+    /// `release`.
     package mutating func acquired(
         _ token: UInt64, above floor: UInt64, from began: Int64, to ended: Int64
     ) -> Int {

@@ -16,8 +16,8 @@ package struct RegisterHistory {
         case read(Int?)
         /// A write, with its own call number, or nil for a delete.
         case write(Int?)
-        /// An atomic read and write: it read the value of call `found` and wrote its own call
-        /// number.
+        /// An atomic read and write (GETSET). `found` is the number of the call whose value it
+        /// read, and the second value is its own call number.
         case exchange(found: Int?, Int)
     }
 
@@ -106,8 +106,9 @@ package struct RegisterHistory {
                     search.indeterminateDeletes.append(call.began)
                     continue
                 }
-                // Complete the write just before the read. Event times are two apart, so this time
-                // is unused.
+                // Treat a write with an unknown outcome as completing just before the first read of
+                // its value completes. Event times are two apart, so `read - 1` collides with no
+                // other event.
                 guard let read = firstReads[number] else { continue }
                 ended = read - 1
             }
@@ -133,7 +134,8 @@ private struct LinearizationSearch {
         let after: Int?
     }
 
-    /// The register's value and the pending calls that have been linearized.
+    /// One possible state in the search: the register's value, and which of the calls in flight
+    /// have already taken effect.
     struct State: Hashable {
         var value: Int?
         /// Bit mask of the pending calls that have taken effect.
@@ -143,7 +145,8 @@ private struct LinearizationSearch {
     var calls: [Int: CompletedCall] = [:]
     /// Invocation times of the deletes whose outcome is unknown.
     var indeterminateDeletes: [Int] = []
-    /// The possible states, each with the fewest indeterminate deletes needed to reach it.
+    /// The register's possible states, each with the fewest deletes of unknown outcome that must
+    /// have taken effect to reach it.
     private var states: [State: Int] = [State(): 0]
     private var pending: [Int?] = []
     private var now = 0

@@ -35,8 +35,8 @@ extension Simulator {
             let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))
             let record = process.node.store.find(bytes, hash)
             if let record, record.version >= version { return true }
-            // The record may since have been evicted, or deleted and purged below the stable purge
-            // horizon.
+            // An owner may rightly lack the version that it acknowledged: the record may since have
+            // been evicted, or deleted and its tombstone purged.
             let limit = process.node.store.evictionLimit(of: bytes, Partition(of: key))
             if let limit, limit >= version.clock { return true }
             return record == nil
@@ -183,7 +183,8 @@ extension Simulator {
         }
     }
 
-    /// Checks a complete grep as a read of each key for which it passed a minimum version.
+    /// If a grep searched all partitions, checks its result for each key in `grep.reads` as if it
+    /// were a read of that key with a minimum version.
     func checkReads(_ grep: ClientCall.Grep, _ summary: GrepSummary) {
         guard summary.isComplete else { return }
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
@@ -198,8 +199,8 @@ extension Simulator {
         checkedGreps += grep.reads.isEmpty ? 0 : 1
     }
 
-    /// Checks that each hit comes from a value that a client wrote. Hits may be stale while faults
-    /// are active.
+    /// Checks that each grep hit comes from a value that a client wrote. Hits may be stale while
+    /// faults are active.
     func checkOrigin(of hits: [DocumentHit], _ call: Int) {
         for hit in hits where !LedgerWorkload.owns(hit.key) {
             for line in hit.lines where line.number == 1 {

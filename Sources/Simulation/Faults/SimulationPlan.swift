@@ -41,12 +41,12 @@ package struct SimulationPlan: Sendable {
     /// A small memory limit for hints in bytes, combined with a short hint lifetime. Set in one run
     /// in four.
     package private(set) var hintMemory: Int?
-    /// A small memory limit in bytes that forces eviction. Set in one run in four. Values are then
-    /// large, and keys share so few partitions that evictions are tracked per partition instead of
-    /// per key.
+    /// A small memory limit in bytes that forces eviction; set in one run in four. Such runs use
+    /// large values, and crowd the keys into so few partitions that the store must remember
+    /// evictions per partition instead of per key.
     package private(set) var evictingMemory: Int?
-    /// A small memory limit in bytes that forces values to spill to disk. Set in one run in twelve.
-    /// Values are then large.
+    /// A small memory limit in bytes that forces values to spill to disk; set in one run in twelve.
+    /// Such runs use large values.
     package private(set) var spillingMemory: Int?
     /// Bytes of tombstones above which tombstone GC proceeds without unreachable owners (rule T5).
     /// Set to 0 in one run in three.
@@ -84,8 +84,9 @@ package struct SimulationPlan: Sendable {
         var random = SeededGenerator(seed: seed)
         isEncrypted = seed % 3 == 1
         hasLedger = seed % 6 == 0
-        // These options use arithmetic on the seed instead of the generator, so that regression
-        // seeds keep their meaning.
+        // These options are computed from the seed instead of drawn from the random generator. An
+        // extra draw would shift all later ones and change the runs of the seeds kept as regression
+        // tests.
         isPersistent = [0, 7, 10].contains(seed % 12)
         isSynced = seed % 24 < 12
         hintMemory = seed % 4 == 2 ? 4096 : nil
@@ -172,7 +173,8 @@ package struct SimulationPlan: Sendable {
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         configuration.limits.searchBatchSize = searchBatch
-        // Chunks hold only a few elements, so that most of the workload's lists are chunked.
+        // Large collections are stored in chunks. A tiny chunk size makes most of the workload's
+        // lists use that format.
         configuration.limits.chunkSize = 64
         configuration.repair.interval = .seconds(1)
         configuration.repair.gracePeriod = .milliseconds(200)

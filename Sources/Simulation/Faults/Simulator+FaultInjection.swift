@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The current state of one fault schedule during a run.
+/// The schedule of one kind of fault, and whether such a fault is currently active in the run.
 struct FaultScheduleState {
     let schedule: SimulationPlan.FaultSchedule
     /// The action that heals the active fault; nil between faults.

@@ -70,16 +70,16 @@ package struct CrashExperiment {
     /// nodes.
     package var slowest: Duration? { isComplete ? Percentiles(disseminated).max : nil }
 
-    /// Expected time to the first suspicion: e/(e − 1) intervals until some node probes the crashed
-    /// one (SWIM), plus one interval for the probe to fail.
+    /// Expected time from a crash to the first suspicion: e/(e − 1) probe intervals until some node
+    /// probes the crashed one (SWIM), plus one interval for the probe to fail.
     private var expectedFirst: Duration {
         let interval = GossipConfiguration.lan.probeInterval
         return interval * 1.582 + interval
     }
 
-    /// Expected time until all nodes know: the first suspicion, the minimum suspicion timeout and
-    /// the gossip rounds for dissemination. SWIM's worst case of 2n − 1 intervals for a single
-    /// prober is too loose to be useful.
+    /// Expected time until all nodes know of a crash: the time to the first suspicion, plus the
+    /// minimum suspicion timeout, plus the gossip rounds for dissemination. SWIM's worst case of 2n
+    /// − 1 probe intervals for a single prober is too loose to be useful.
     private var bound: Duration {
         let lan = GossipConfiguration.lan
         let rounds = lan.retransmitLimit(members: nodes) / lan.retransmitMultiplier * 4

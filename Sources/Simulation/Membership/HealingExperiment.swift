@@ -34,8 +34,9 @@ package enum HealingExperiment {
     }
 
     /// Kills all nodes at once and restarts all but one with their persisted topology. Returns the
-    /// time until all have the same view, in which neither a previous boot nor the absent node is
-    /// alive. Returns nil if that takes more than a minute or the view does not stay stable.
+    /// time until all agree on the membership, with neither the absent node nor any pre-crash
+    /// instance listed as alive. Returns nil if that takes more than a minute or the agreement does
+    /// not last.
     package static func massRestart(nodes: Int, seed: UInt64) -> Duration? {
         let cluster = MembershipCluster(
             nodes, configuration: .lan, seed: seed, hasStreams: false)
@@ -43,7 +44,7 @@ package enum HealingExperiment {
         cluster.startFormed()
         cluster.retainAllMembers()
         cluster.run(for: .seconds(5))
-        // Long delays keep messages from the previous boot in flight after the restart.
+        // Long network delays keep messages sent before the crash in flight after the restart.
         cluster.delay = 100_000...5_000_000_000
         cluster.run(for: .seconds(5))
         for index in 0..<nodes { cluster.crash(index) }

@@ -30,8 +30,8 @@ final class SimulatedDisk: SegmentLog, @unchecked Sendable {
         return true
     }
 
-    /// Simulates spilling a segment. The bytes stay in memory, which the store cannot observe
-    /// because it stops counting them.
+    /// Simulates spilling a segment to disk. The bytes actually stay in memory, but the store no
+    /// longer counts them towards its memory use.
     func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool { files[serial] != nil }
 
     var isOutOfSpace: Bool { false }

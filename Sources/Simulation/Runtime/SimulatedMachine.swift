@@ -21,7 +21,7 @@ final class SimulatedMachine {
     var drift: (rate: Double, since: Int64) = (0, 0)
     /// The running process; nil while the node is down.
     var process: SimulatedProcess?
-    /// The number of the current boot, counting from 1.
+    /// How many times the node on this machine has been started, which identifies its current run.
     var boot = 0
     /// Whether the process is paused as if by SIGSTOP. Time continues, and its events queue up in
     /// `backlog`.
@@ -59,7 +59,8 @@ final class SimulatedMachine {
     }
 }
 
-/// One boot of a node: its state machine and the runtime state that is lost in a crash.
+/// One run of a node, from start to crash: its state machine and the runtime state that the crash
+/// destroys.
 final class SimulatedProcess {
     var node: Node
     /// The gossip keys; nil without encryption.
@@ -125,8 +126,8 @@ enum SimulatedEvent {
     case connect(machine: Int, boot: Int, peer: NodeID)
     /// The handshake of a connection times out.
     case handshakeTimeout(SimulatedConnection)
-    /// The calling node learns that the connection has closed. The next case is the same for the
-    /// called node.
+    /// The node that opened the connection learns that it has closed. `closedAtCallee` is the same
+    /// for the node that accepted it.
     case closedAtCaller(SimulatedConnection)
     case closedAtCallee(SimulatedConnection)
     case search(machine: Int, boot: Int)

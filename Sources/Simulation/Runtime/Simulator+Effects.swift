@@ -107,7 +107,8 @@ extension Simulator {
     private func sendFrames(of machine: SimulatedMachine, _ process: SimulatedProcess) {
         for peer in process.node.peers.all where !peer.outbox.isEmpty {
             let connection = process.links[peer.id]?.connection
-            // Replies to a peer that has connected wait until the reverse connection is up.
+            // If the peer connected first, keep the frames for it queued until this node's own
+            // connection to it is up.
             if peer.isDialingBack, connection?.link.state != .up { continue }
             peer.outbox.drain { bytes in
                 guard let connection, connection.link.state == .up else { return }
@@ -142,9 +143,9 @@ extension Simulator {
         let ends = (connection.caller.machine, connection.callee.machine)
         let (source, target) = toCallee ? ends : (ends.1, ends.0)
         var copies = network.copies(from: source, to: target)
-        // TCP delivers each frame at most once. Most frames tolerate duplication anyway, but writes
-        // do not: reporting "nothing was written" relies on an owner's rejection being final
-        // (rule W4). Retries already cover writes that are sent twice.
+        // Never duplicate a write frame, as TCP never would. Other frames tolerate duplication, but
+        // reporting "nothing was written" relies on an owner not accepting a copy of a write that
+        // it has rejected (rule W4). Retries already test writes that are sent twice.
         if copies.count > 1, isWrite(bytes) { copies.removeLast() }
         for copy in copies {
             var time = now + copy.delay

@@ -39,7 +39,8 @@ extension Simulator {
             nonce: UInt128(random.next()) << 64 | UInt128(random.next()))
     }
 
-    /// Returns the node's identity with a new boot epoch, as the server computes it (rule S1).
+    /// Returns the node's identity with a new boot epoch (the number of this run), as the server
+    /// computes it (rule S1).
     private func loadState(_ machine: SimulatedMachine, _ moment: EventTime) -> PersistentState {
         let started = UInt64(max(1, moment.wall.milliseconds))
         guard var state = machine.persistedState else {
@@ -72,8 +73,8 @@ extension Simulator {
     }
 
     /// Crashes all machines at once and restarts each after a random delay. Unsynced data is
-    /// destroyed only if the plan syncs every write, because acknowledged writes would otherwise be
-    /// lost on all replicas.
+    /// destroyed only in runs that simulate `--fsync always`; in other runs that would lose
+    /// acknowledged writes on all replicas.
     func blackout() {
         guard areFaultsEnabled, machines.allSatisfy({ $0.process?.node.topology != nil }) else {
             return
@@ -105,7 +106,8 @@ extension Simulator {
         }
     }
 
-    /// Simulates a TCP reset, which reaches the calling node within a millisecond.
+    /// Simulates a TCP reset, which reaches the node that opened the connection within a
+    /// millisecond.
     func reset(_ connection: SimulatedConnection) {
         connection.isCalleeOpen = false
         let delay = Int64.random(in: 20_000...1_000_000, using: &random)

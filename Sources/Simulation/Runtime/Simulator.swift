@@ -31,7 +31,8 @@ final class Simulator {
     var calls: [ClientCall] = []
     var areClientsEnabled = false
     var greps = 0
-    /// Number of complete greps that were also checked as reads.
+    /// Number of greps that covered all partitions and whose per-key results were checked for
+    /// staleness like reads.
     var checkedGreps = 0
     var retries = 0
     var workload: KeyValueWorkload
@@ -87,9 +88,9 @@ final class Simulator {
         EventTime(instant: Instant(nanoseconds: now), wall: wall + machine.clockError(at: now))
     }
 
-    /// The time against which expiry is checked: true time, or the median of the nodes' times if
-    /// that is earlier. The nodes can lag if all of them restarted while a clock was wrong (design
-    /// decision 0031).
+    /// The time at which the checks consider values expired: true time, or the median of the nodes'
+    /// clocks if that is earlier. The nodes can lag behind true time if all of them restarted while
+    /// a clock was wrong (design decision 0031).
     var expiryCheckTime: WallTime {
         let times = machines.compactMap { machine in
             machine.process?.node.wall(at: clocks(of: machine))
@@ -142,8 +143,8 @@ final class Simulator {
         }
     }
 
-    /// Calls `body` with a machine's node and then executes the resulting effects. Does nothing if
-    /// the node is down, or has restarted since `boot`.
+    /// Calls `body` with a machine's node and then performs the I/O that the node requests. Does
+    /// nothing if the node is down, or if `boot` refers to a run before its last restart.
     func drive(
         _ index: Int, boot: Int? = nil, _ body: (inout Node, EventTime) -> Void
     ) {

@@ -149,7 +149,8 @@ extension Simulator {
         }
     }
 
-    /// Reads the lists and the queue after the faults have ended, and checks all three histories.
+    /// Reads the lists and the queue after the faults have ended, and checks the list-append, queue
+    /// and lease histories.
     func checkLedger() {
         guard plan.hasLedger else { return }
         let before = ledger.history.readCount

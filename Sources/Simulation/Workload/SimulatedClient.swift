@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// key, in flight at a time.
 struct SimulatedClient {
     let number: Int
-    /// Numbers of the calls in flight.
+    /// The IDs of this client's calls in flight.
     var calls: Set<Int> = []
 
     var session: UInt64 { UInt64(number) + 1 }
@@ -21,8 +21,8 @@ struct ClientCall {
         /// A list-append transaction, with its number in the `ListAppendHistory`.
         case transfer(Int)
         case readLists(Int)
-        /// A request for the lease with this value. `above` is the highest fencing token at the
-        /// time of invocation.
+        /// A request to acquire the lease by storing `value`. `above` is the highest fencing token
+        /// issued before the request, which the new token must exceed.
         case lease(value: [UInt8], above: UInt64, since: Int64)
         case release
         /// A push of these jobs onto the queue.
@@ -41,8 +41,8 @@ struct ClientCall {
     /// State of a grep whose hits are being streamed.
     struct Grep {
         let query: GrepQuery
-        /// The keys for which the grep is checked as a read, with their call numbers in the
-        /// `HistoryChecker`.
+        /// The keys whose grep results are checked for staleness like reads, each with its call
+        /// number in the `HistoryChecker`.
         let reads: [Key: Int]
         var hits: [DocumentHit] = []
         /// The grep's summary; nil until the stream ends.
@@ -64,7 +64,7 @@ struct ClientCall {
 }
 
 /// Generates random single-key operations and grep queries. Most operations use QUORUM; half go to
-/// a few hot keys and half to many cold ones.
+/// a few hot keys and half to many rarely used ones.
 struct KeyValueWorkload {
     static let words = [
         "apple", "bravo", "cedar", "delta", "ember", "fjord", "grove", "heron", "inlet", "jetty",
@@ -72,7 +72,8 @@ struct KeyValueWorkload {
 
     let plan: SimulationPlan
     private var written = 0
-    /// Toggled on each read, so that about half of the reads at ONE pass a minimum version.
+    /// Toggled on each read, so that about half of the reads at level ONE demand a minimum version
+    /// of the key.
     private var usesMinVersion = false
 
     init(_ plan: SimulationPlan) { self.plan = plan }

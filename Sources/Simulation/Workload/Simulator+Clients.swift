@@ -75,9 +75,9 @@ extension Simulator {
             at: machine)
     }
 
-    /// Sends a grep that matches every line and passes each key's committed version as its minimum.
-    /// The result for each key is checked like a read at ONE with that minimum version
-    /// (rules R4, G4).
+    /// Sends a grep that matches every line and demands, for each key, at least the newest version
+    /// that a QUORUM or ALL operation has returned. The result for each key is checked like a read
+    /// at ONE with that minimum version (rules R4, G4).
     func grepAll(of client: Int, at machine: SimulatedMachine) {
         var query = GrepQuery("^")
         var reads: [Key: Int] = [:]
@@ -156,8 +156,8 @@ extension Simulator {
         }
     }
 
-    /// Checks a write's acks at the moment when the node replies, then schedules delivery of the
-    /// response.
+    /// Checks that the owners which acknowledged a write hold it at the moment when the node
+    /// replies, then schedules delivery of the response.
     func reply(_ response: Response, to id: RequestID, from machine: SimulatedMachine) {
         let number = Int(id.number)
         if case .written(let receipt) = response, case .key = calls[number].purpose,

@@ -7,26 +7,26 @@ struct Compactor {
     /// it.
     var victim = 0
     var position = 0
-    /// The compaction work that merges have accrued, in segment bytes.
+    /// The compaction work still owed for recent writes and removals, in segment bytes to scan.
     var debt = 0
-    /// The offset up to which a cold victim segment is known to be in the page cache.
+    /// The offset up to which the on-disk segment being compacted is known to be in the page cache.
     var readUpTo = 0
     var copiedBytes: UInt64 = 0
     /// The latest wall-clock time passed to the store, used to detect expired values.
     var now = WallTime(milliseconds: .min)
 
-    /// Bytes to scan per byte appended. A victim segment is at least a quarter dead, so a ratio of
-    /// four is enough to keep up.
+    /// The bytes that compaction scans per byte written. A segment chosen for compaction is at
+    /// least a quarter dead, so any ratio of four or more keeps up with writes.
     static let scanRatio = 5
-    /// The scan ratio near the memory limit, where victim segments hold less dead data.
+    /// The bytes that compaction scans per byte written near the memory limit, where the segments
+    /// it chooses hold less dead data.
     static let urgentScanRatio = 12
-    /// The work to accrue before compacting. A batch is cheaper than single records and still takes
-    /// only microseconds.
+    /// The compaction work, in bytes to scan, that writes accumulate before it is performed. A
+    /// batch is cheaper than single records and still takes only microseconds.
     static let batchBytes = 16 << 10
     /// The number of bytes scanned and prefetched before any of their records is moved.
     static let groupBytes = 4 << 10
-    /// The number of bytes of a cold victim segment that are checked for page cache residency at
-    /// once.
+    /// How many bytes of an on-disk segment compaction checks at once for being in the page cache.
     static let readaheadBytes = 256 << 10
     /// How many bytes ahead of the scan to prefetch, including across page boundaries.
     static let prefetchDistance = 1 << 10
@@ -65,7 +65,7 @@ struct RecordGroup {
 
 extension RecordStore {
     /// Compacts sealed segments with a high share of dead data, scanning about `bytes` bytes, and
-    /// converts expired values to tombstones. Merges already do the compaction that they need;
+    /// converts expired values to tombstones. Writes already do the compaction that they need;
     /// periodic calls reclaim most of the remaining dead space, except in a persistent store, where
     /// every byte moved is also written to disk. Returns the bytes scanned, or 0 if there was
     /// nothing to do.
@@ -79,8 +79,8 @@ extension RecordStore {
     /// Releases the spare segment if it has been unused for a while. Call several times per second.
     package mutating func releaseIdleSpare() { segments.releaseIdleSpare() }
 
-    /// The dead bytes tolerated before merges trigger compaction: a quarter of the sealed bytes, or
-    /// less near the memory limit.
+    /// The dead bytes tolerated before writes trigger compaction: a quarter of the bytes in sealed
+    /// segments, or less near the memory limit.
     private var deadAllowance: Int {
         let quarter = segments.sealedBytes / 4
         guard let limit = configuration.memoryLimit else { return quarter }
@@ -96,7 +96,7 @@ extension RecordStore {
         {
             return victim
         }
-        // Compacting a cold segment loads its live records into memory first.
+        // A segment spilled to disk comes second: compacting it loads its live records into memory.
         return needsColdCompaction ? segments.bestCompactionVictim(excluding: 0, isCold: true) : nil
     }
 
@@ -113,7 +113,7 @@ extension RecordStore {
             || segments.sealedDeadBytes - excluded.bytes > allowance
     }
 
-    /// Performs compaction work in proportion to the size of a merged or removed record.
+    /// Performs compaction work in proportion to the size of a record just written or removed.
     mutating func compactInProportion(to size: Int) {
         guard compactor.victim != 0 || needsCompaction(deadAllowance) || needsColdCompaction else {
             compactor.debt = 0
@@ -126,7 +126,8 @@ extension RecordStore {
         compact(debt, allowance: deadAllowance)
     }
 
-    /// Compacts aggressively after a merge was rejected, so that the next one may succeed.
+    /// Compacts aggressively after a write was rejected for lack of memory, so that the next one
+    /// may succeed.
     mutating func compactUnderPressure(for size: Int) {
         compact(max(16 * Compactor.batchBytes, 4 * size), allowance: segments.sealedBytes / 16)
     }
@@ -168,8 +169,8 @@ extension RecordStore {
         return group
     }
 
-    /// Moves the next group of live records out of the victim segment. Returns the bytes scanned;
-    /// nil if space ran out or a disk read is pending.
+    /// Moves the next few live records out of the segment being compacted. Returns the bytes
+    /// scanned; nil if space ran out or a disk read is pending.
     private mutating func compactGroup() -> Int? {
         let (victim, start) = (compactor.victim, compactor.position)
         guard !segments.states[victim].isCold else { return compactColdRecord() }
@@ -185,8 +186,8 @@ extension RecordStore {
         return group.end - start
     }
 
-    /// Moves one live record, or converts it to a tombstone if it has expired. Moving a segment's
-    /// last live record frees the segment and clears the compactor's victim.
+    /// Moves one live record out of the segment being compacted, or converts it to a tombstone if
+    /// it has expired. Moving the last live record frees the segment and ends its compaction.
     private mutating func move(
         _ record: RecordView, _ from: RecordAddress, _ hash: KeyHash
     ) -> Bool {
@@ -199,8 +200,8 @@ extension RecordStore {
         return move(record, slot, to: segments.states[from.segment].queue)
     }
 
-    /// Copies a record or stub to the open segment of `queue` and updates its index slot. Returns
-    /// false if there is no space.
+    /// Copies a record, or the in-memory stub of a spilled one, to the open segment of `queue` and
+    /// updates its index slot. Returns false if there is no space.
     mutating func move(
         _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentQueue
     ) -> Bool {
@@ -235,8 +236,8 @@ extension RecordStore {
         return true
     }
 
-    /// Marks a record that has left the index as dead. For a stub, the full record on disk is
-    /// marked too.
+    /// Marks a record that has left the index as dead. If it is the in-memory stub of a spilled
+    /// record, the full record on disk is marked too.
     mutating func retire(_ record: RecordView, at address: RecordAddress) {
         let size = record.footprint
         if record.isStub { markDead(record.coldAddress, record.size) }

@@ -1,9 +1,9 @@
 package import GrepvineDistCore
 
 extension RecordView {
-    /// Returns whether this is a tombstone or expired value behind the stable purge horizon. The
-    /// result depends only on the record and the horizon, so all owners exclude the same records
-    /// (rules A3, T4).
+    /// Returns whether this is a tombstone or expired value whose timestamp and expiry are both at
+    /// or before `stable`, the time up to which the owners have agreed to purge. The result depends
+    /// only on the record and that time, so all owners exclude the same records (rules A3, T4).
     package func isPurgeable(behind stable: HybridClock) -> Bool {
         guard clock <= stable else { return false }
         let expiry = expiryMilliseconds
@@ -13,16 +13,16 @@ extension RecordView {
 }
 
 extension HybridClock {
-    /// Returns the lowest purge horizon at which a tombstone with this timestamp and expiry can be
-    /// purged.
+    /// Returns how far the purge horizon (the time up to which tombstones may be purged) must
+    /// advance before a tombstone with this timestamp and expiry can be purged.
     static func minPurgeHorizon(_ clock: HybridClock, _ expiry: Int64) -> HybridClock {
         max(clock, HybridClock(WallTime(milliseconds: expiry)))
     }
 }
 
 extension RecordStore {
-    /// Removes the tombstones and expired values behind the stable purge horizon from the store and
-    /// the digest. Returns the number removed.
+    /// Removes a partition's tombstones and expired values from the store and the digest, up to
+    /// `stable`, the time up to which the owners have agreed to purge. Returns the number removed.
     package mutating func purge(_ partition: Partition, behind stable: HybridClock) -> Int {
         let number = Int(partition.number)
         guard partitions[number].tombstones > 0 || partitions[number].expiring > 0 else {
@@ -48,8 +48,8 @@ extension RecordStore {
         removeAll(in: partition) { $0.clock <= limit }
     }
 
-    /// Returns a lower bound on the horizon at which any tombstone of the partition can be purged;
-    /// nil if it has no tombstones.
+    /// Returns a lower bound on how far the purge horizon (the time up to which tombstones may be
+    /// purged) must advance to free any tombstone of the partition; nil if it has no tombstones.
     package func earliestPurge(in partition: Partition) -> HybridClock? {
         let state = partitions[Int(partition.number)]
         return state.tombstones > 0 ? HybridClock(rawValue: state.earliestPurge) : nil

@@ -11,15 +11,16 @@ extension RecordStore {
     /// The bytes used by tombstones, including an estimate for their index slots.
     package var tombstoneBytes: Int { totals.tombstoneBytes + totals.tombstones * 12 }
 
-    /// The current pressure level. It is `high` when tombstones exceed both 1/8 of the used memory
-    /// and 1/32 of the limit, and `critical` when they also exceed 1/16 of the limit. In a nearly
-    /// full store, 1/64 of the limit is already `critical`.
+    /// The memory pressure caused by tombstones. It is `high` when they exceed both 1/8 of the used
+    /// memory and 1/32 of the memory limit, and `critical` when they also exceed 1/16 of the limit.
+    /// In a nearly full store, 1/64 of the limit is already `critical`.
     package var tombstonePressure: TombstonePressure {
         let limit = configuration.memoryLimit ?? Self.assumedLimit
         let bytes = tombstoneBytes
         guard bytes > limit / 64 else { return .none }
         let used = liveBytes + indexBytes
-        // A store that evicts or spills frees memory by itself.
+        // Being nearly full is critical only if the store cannot free memory by evicting values or
+        // spilling them to disk.
         if !configuration.evictsOrSpills, used > limit / 16 * 11 { return .critical }
         guard bytes > max(limit / 32, used / 8) else { return .none }
         return bytes > limit / 16 ? .critical : .high

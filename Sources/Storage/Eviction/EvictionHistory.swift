@@ -15,10 +15,10 @@ struct EvictionHistory {
     private var regions: [Int?] = Array(0..<Partition.count)
     private var regionCount = Partition.count
     private var buckets = 1
-    /// The total number of evictions to record per key.
+    /// How many evicted keys the history can record individually, over all partitions.
     private let capacity: Int
     private(set) var count = 0
-    /// Whether nothing has ever been evicted. Merges and reads check this first to skip the lookup.
+    /// Whether nothing has ever been evicted. Writes and reads check this first to skip the lookup.
     private(set) var isEmpty = true
 
     static let ways = 8
@@ -45,9 +45,9 @@ struct EvictionHistory {
         max(1, FastHash.hash(key.bytes, seed: seed))
     }
 
-    /// Divides the table among the owned partitions. If the set has changed, per-key entries are
-    /// collapsed into the floors, and the history of partitions that are no longer owned is
-    /// discarded.
+    /// Divides the history table among the partitions that this node owns. If that set has changed,
+    /// each owned partition keeps only its highest evicted timestamp (its floor) instead of per-key
+    /// entries, and the history of the other partitions is discarded.
     mutating func setOwnedPartitions(_ partitions: [Partition]) {
         var regions = [Int?](repeating: nil, count: Partition.count)
         for (region, partition) in partitions.enumerated() {
@@ -82,7 +82,8 @@ struct EvictionHistory {
             }
             if bucket[2 * way + 1] < bucket[2 * lowest + 1] { lowest = way }
         }
-        // An empty entry has timestamp 0, which leaves the floor unchanged.
+        // A full bucket drops its lowest timestamp, which then raises the floor: the bound that
+        // covers all keys without an entry. An empty entry has timestamp 0 and so raises nothing.
         let displaced = min(bucket[2 * lowest + 1], clock.rawValue)
         raiseFloor(partition, to: HybridClock(rawValue: displaced))
         guard bucket[2 * lowest + 1] < clock.rawValue else { return }
@@ -131,8 +132,8 @@ struct EvictionHistory {
         return entries
     }
 
-    /// Clears a partition's entries and floor, for example before they are fetched again from other
-    /// owners.
+    /// Forgets all evictions of a partition, both per key and partition-wide, for example before
+    /// they are fetched again from other owners.
     mutating func reset(_ partition: Partition) {
         collapseIntoFloor(partition)
         floors[Int(partition.number)] = HybridClock(rawValue: 0)

@@ -5,7 +5,7 @@ package struct EvictionCounts: Hashable, Sendable {
     /// Values evicted because they had not been read recently.
     package var unread: UInt64 = 0
     package var expired: UInt64 = 0
-    /// Values evicted on another owner's eviction notice.
+    /// Values evicted because another owner of the partition reported that it had evicted them.
     package var byPeer: UInt64 = 0
     /// Values spilled to disk. These remain readable and are not included in `total`.
     package var spilled: UInt64 = 0
@@ -28,7 +28,7 @@ struct Evictor {
     var victim = 0
     var serial: UInt64 = 0
     var position = 0
-    /// The scan work that merges have accrued, in segment bytes.
+    /// The eviction work still owed for recent writes, in segment bytes to scan.
     var debt = 0
     var counts = EvictionCounts()
     var history: EvictionHistory
@@ -38,8 +38,8 @@ struct Evictor {
     var pendingNotices: [UInt8] = []
     var notifiesOwners = false
 
-    /// Bytes to scan per byte appended. The ratio allows for records whose eviction another owner
-    /// decides.
+    /// The bytes that eviction scans per byte written. The ratio allows for scanned records that
+    /// must be skipped because another owner decides on their eviction.
     static let scanRatio = 8
     static let urgentScanRatio = 32
     static let batchBytes = 16 << 10

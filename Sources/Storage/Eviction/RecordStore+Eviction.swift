@@ -1,21 +1,22 @@
 package import GrepvineDistCore
 
-/// Eviction under memory pressure (rule E1). An absent key loses to every version, so the store
-/// records the timestamp of each evicted record. It rejects writes up to that timestamp and reports
-/// the timestamp to readers.
+/// Eviction under memory pressure (rule E1). Any version would be accepted for an absent key, even
+/// one older than the evicted value, so the store records the timestamp of each evicted record. It
+/// rejects writes up to that timestamp and reports the timestamp to readers.
 extension RecordStore {
     /// Whether any value has been evicted, by this node or by another owner that notified it.
     package var hasEvicted: Bool { !evictor.history.isEmpty }
 
-    /// Rejects absent keys up to `clock` in all partitions, because a previous boot evicted values
-    /// and their keys are unknown.
+    /// Makes all partitions reject writes with timestamps up to `clock` for keys that have no
+    /// value. Used when a previous boot evicted values and their keys are unknown.
     package mutating func raiseEvictionFloors(upTo clock: HybridClock) {
         for partition in Partition.all { evictor.history.raiseFloor(partition, to: clock) }
     }
 
-    /// Evicts expired and unread values while memory use is above the soft threshold, scanning
-    /// about `bytes` bytes. Merges already evict as much as they need, so this is for idle time.
-    /// Returns the bytes scanned, or 0 if there was nothing to do.
+    /// Evicts values that have expired or were not read recently while memory use is above
+    /// `evictionThresholds.soft`, scanning about `bytes` bytes. Writes already evict as much as
+    /// they need, so this is for idle time. Returns the bytes scanned, or 0 if there was nothing to
+    /// do.
     @discardableResult
     package mutating func evict(budget bytes: Int, now: WallTime) -> Int {
         compactor.now = now
@@ -68,15 +69,15 @@ extension RecordStore {
     private mutating func chooseVictim() -> Bool {
         guard let victim = segments.nextToEvict() else { return false }
         (evictor.victim, evictor.position) = (victim, 0)
-        // Stop compacting this segment: the index is about to point at stubs instead of its
-        // records.
+        // Stop compacting a segment that is about to be spilled to disk: the index will point at
+        // in-memory stubs instead of its records.
         if configuration.spills, victim == compactor.victim { compactor.victim = 0 }
         evictor.serial = segments.states[victim].serial
         return true
     }
 
-    /// Scans the next group of records in the victim segment and evicts the eligible ones. Returns
-    /// the bytes scanned.
+    /// Examines the next few records of the segment being scanned for eviction, and evicts the
+    /// eligible ones. Returns the bytes scanned.
     private mutating func evictGroup(force: Bool) -> Int {
         let (victim, start) = (evictor.victim, evictor.position)
         var group = group(in: victim, from: start)
@@ -151,8 +152,8 @@ extension RecordStore {
         return true
     }
 
-    /// Returns the highest timestamp at which a key without a value here may have been evicted; nil
-    /// if it never was.
+    /// For a key that has no value here, returns the highest timestamp that an evicted version of
+    /// it may have had; nil if the key was never evicted.
     package func evictionLimit(
         of key: UnsafeRawBufferPointer, _ partition: Partition
     ) -> HybridClock? {
@@ -161,9 +162,9 @@ extension RecordStore {
         return limit.rawValue > 0 ? limit : nil
     }
 
-    /// Returns the eviction timestamp that rules out an incoming record for a key without a value;
-    /// nil if the record may be stored. A delete copied from another owner is always allowed,
-    /// because all owners must have it.
+    /// Checks an incoming record for a key that has no value. Returns the timestamp of the key's
+    /// eviction if the record is no newer and must be rejected; nil if it may be stored. A delete
+    /// copied from another owner is always allowed, because all owners must have it.
     func evictionLimit(
         _ source: borrowing RecordWriter.Source, _ hash: KeyHash, isCopy: Bool
     ) -> HybridClock? {
@@ -217,7 +218,8 @@ extension RecordStore {
 }
 
 extension SegmentTable {
-    /// Returns the oldest sealed segment of the queue that is over its share, or else of the other
+    /// Returns the next segment to scan for eviction: the oldest sealed one of the `new` queue if
+    /// that queue holds over 10% of the live bytes, otherwise of `main`. Falls back to the other
     /// queue; nil if there is no candidate.
     fileprivate func nextToEvict() -> Int? {
         var newBytes = 0

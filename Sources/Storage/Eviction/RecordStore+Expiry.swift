@@ -5,7 +5,7 @@ struct ExpiryScan {
     /// The lowest hash covered by the next index page to scan.
     var cursor: UInt64 = 0
     var expired: UInt64 = 0
-    /// Bytes merged since the last call to `expiryBudget`.
+    /// The bytes written to the store since the last call to `expiryBudget`.
     var appended = 0
 
     mutating func reset() { cursor = 0 }
@@ -18,8 +18,9 @@ struct ExpiryScan {
 }
 
 extension RecordStore {
-    /// Returns how many records `expire` should examine. The budget aims at one full pass per
-    /// eighth of the memory limit written, so that expired values never occupy much memory.
+    /// Returns how many records `expire` should examine. The aim is to scan the entire store once
+    /// each time an eighth of the memory limit has been written, so that expired values never
+    /// occupy much memory.
     package mutating func expiryBudget() -> Int {
         defer { expiryScan.appended = 0 }
         guard let limit = configuration.memoryLimit else { return Self.minExpiryBudget }
@@ -51,7 +52,8 @@ extension RecordStore {
                     expiryScan.cursor = UInt64((number + 1) % Partition.count) << 54
                     continue
                 }
-                // Recomputed by this scan and by any merges that happen during it.
+                // Reset the partition's earliest expiry. This scan recomputes it, together with any
+                // writes that happen during the scan.
                 partitions[number].earliestExpiry = .max
             }
             examined += expirePage(now)

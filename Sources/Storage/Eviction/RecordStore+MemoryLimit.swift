@@ -21,17 +21,17 @@ extension RecordStore {
     /// The limit of `usedBytes`; nil if the store has no memory limit.
     package var maxUsedBytes: Int? { configuration.memoryLimit == nil ? nil : capacity }
 
-    /// Whether usage is within 1/64 of capacity. Rejected merges are not a reliable signal: an
-    /// owner that merges last sees none if the other owners have already rejected the write, yet it
-    /// is just as full.
+    /// Whether memory use is within 1/64 of capacity. Rejected writes are not a reliable sign of a
+    /// full store: the owner that applies a write last never sees it if the other owners have
+    /// already rejected it, yet that owner is just as full.
     package var isFull: Bool { usedBytes >= capacity - capacity / 64 }
 
     /// The bytes that live records and indexes may use; `Int.max` without a memory limit.
     var capacity: Int { configuration.memoryLimit.map { $0 / 4 * 3 } ?? .max }
 
-    /// The memory use at which eviction starts. Above `soft`, this node evicts from the partitions
-    /// for which it decides. Above `hard`, it evicts from any partition, because the deciding owner
-    /// has fallen behind.
+    /// The memory use at which eviction starts. One owner of each partition normally decides its
+    /// evictions. Above `soft`, this node evicts where it is that owner. Above `hard`, it evicts
+    /// from any partition, because the deciding owner has fallen behind.
     var evictionThresholds: (soft: Int, hard: Int) {
         guard let limit = configuration.memoryLimit else { return (.max, .max) }
         return (capacity - limit / 16, capacity - limit / 32)

@@ -25,8 +25,8 @@ struct IndexPage {
             as: UInt64.self, repeating: 0, count: lines * Self.lineSlots)
     }
 
-    /// Returns the number of lines for `count` keys, with headroom for 1/13 more keys and at least
-    /// one.
+    /// Returns the number of eight-slot cache lines that a page needs for `count` keys, with
+    /// headroom for at least one more key and about 1/13 more in a large page.
     static func lines(for count: Int) -> Int { count == 0 ? 0 : count * 2 / 13 + 1 }
 
     func free() { slots?.deallocate() }
@@ -34,11 +34,12 @@ struct IndexPage {
     var bytes: Int { Int(lines) * Self.lineBytes }
     var slotCount: Int { Int(lines) * Self.lineSlots }
 
-    /// Whether the load factor has reached 7/8. The limit keeps probing short and guarantees a line
-    /// that is not full.
+    /// Whether the page's load factor has reached 7/8. Stopping there keeps probing short and
+    /// guarantees a cache line with a free slot, at which every lookup ends.
     var isFull: Bool { Int(count) >= Int(lines) * (Self.lineSlots - 1) }
 
-    /// Returns the line at which probing for a fingerprint starts.
+    /// Returns the cache line of the page at which a lookup starts, given the key's 16-bit hash
+    /// fingerprint.
     @inline(__always)
     func homeLine(_ fingerprint: UInt64) -> Int {
         Int((fingerprint &* UInt64(lines)) >> 16)
@@ -88,7 +89,8 @@ struct IndexPage {
         }
     }
 
-    /// Returns a slot in a later line whose entry probed past `line` because that line was full.
+    /// Returns a slot in a later cache line of the page whose entry was placed there because `line`
+    /// was full; nil if there is none.
     private func overflow(
         past line: Int, _ slots: UnsafeMutablePointer<UInt64>
     ) -> UnsafeMutablePointer<UInt64>? {

@@ -69,7 +69,8 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
         guard let slots = page.slots else { return }
         let line = slots + page.homeLine(hash.fingerprint) * IndexPage.lineSlots
         grepvine_prefetch(line)
-        // Pages run at a high load factor, so many keys have overflowed into the next line.
+        // Prefetch the next cache line of slots too: index pages are kept nearly full, so many keys
+        // have overflowed into it.
         grepvine_prefetch(line + IndexPage.lineSlots)
     }
 

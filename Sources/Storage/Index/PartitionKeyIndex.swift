@@ -181,8 +181,8 @@ extension KeyIndex {
         return new.0.bytes + new.1.bytes - old.bytes
     }
 
-    /// Returns the number of lines for one half of a split page. It exceeds `pageLines` only if the
-    /// keys would not fit otherwise.
+    /// Returns the number of eight-slot cache lines for one half of a split index page. It exceeds
+    /// the usual maximum, `pageLines`, only if the `count` keys would not fit otherwise.
     private func lines(_ count: Int) -> Int {
         max(min(pageLines, IndexPage.lines(for: count)), (count + 6) / 7)
     }

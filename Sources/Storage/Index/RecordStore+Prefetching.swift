@@ -21,8 +21,9 @@ extension RecordStore {
     /// Prefetches everything that a short batch will access.
     package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>) { prefetch { _ in batch } }
 
-    /// Prefetches a batch of any length as it is processed; call this before each item. The four
-    /// loads are pipelined, each one group of items ahead of the next.
+    /// Prefetches a batch of any length as it is processed; call this before each item. A lookup
+    /// makes four dependent memory loads, and each is prefetched eight items ahead of the load that
+    /// depends on it.
     package func prefetch(_ batch: UnsafeBufferPointer<Prefetch>, before position: Int) {
         let group = 8
         guard position % group == 0 else { return }
@@ -32,7 +33,8 @@ extension RecordStore {
         }
     }
 
-    /// Runs the four prefetch stages.
+    /// Prefetches the four dependent loads of a key lookup, one per stage: the partition's index,
+    /// its directory entry, the slots and the record.
     ///
     /// - Parameter items: Returns the items for a stage, numbered from 4 (first) down to 1 (last).
     @inline(__always)

@@ -1,11 +1,13 @@
 /// Per-segment activity counters that decide when to build the segment's search index.
 struct IndexingState {
-    /// The segment's tail at the previous tick. `idleTicks` counts the ticks since it last moved.
+    /// The segment's append offset at the previous call of `tickIndexing`. `idleTicks` counts the
+    /// calls since it last moved.
     var lastTail = 0
     var idleTicks = 0
-    /// Ticks since the segment was created, last indexed or last heavily overwritten.
+    /// The number of `tickIndexing` calls since the segment was created, last indexed or last
+    /// heavily overwritten.
     var stableTicks = 0
-    /// Bytes overwritten in place since the previous tick.
+    /// The bytes of the segment overwritten in place since the previous call of `tickIndexing`.
     var overwritten = 0
     /// The size of the last index that was discarded for lack of memory; otherwise 0.
     var missingBytes = 0
@@ -84,8 +86,9 @@ extension RecordStore {
     }
 
     private static let minIdleTicks = 10
-    /// A segment is stable if at most 1/1024 of it is overwritten per tick. At that rate an index
-    /// is useful for about half a minute before a quarter of the segment has changed.
+    /// A segment counts as stable enough to index if at most 1/1024 of it is overwritten per tick
+    /// (about 100 ms). At that rate a search index is useful for about half a minute before a
+    /// quarter of the segment has changed.
     private static let overwriteDivisor = 1024
     /// The minimum number of unindexed bytes for indexing an idle open segment.
     private static let minOpenSegmentGain = 64 << 10

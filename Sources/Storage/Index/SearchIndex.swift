@@ -11,7 +11,8 @@ package final class SearchIndex: Sendable {
     /// The number of bytes that the index covers, from the start of the segment.
     package let covered: Int
 
-    /// The location and CRC32C of one part.
+    /// The location and CRC32C of one of the opaque byte arrays that make up a serialised search
+    /// index.
     private struct Part {
         let range: Range<Int>
         let checksum: UInt32
@@ -25,7 +26,8 @@ package final class SearchIndex: Sendable {
         static let part = 16
     }
 
-    /// Creates an index by concatenating the parts; nil if memory cannot be allocated.
+    /// Creates an index by concatenating `parts`, the opaque byte arrays that the search module
+    /// built; nil if memory cannot be allocated.
     ///
     /// - Parameter directory: The directory for a backing file, or nil to keep the index in memory.
     package init?(parts: [[UInt8]], covered: Int, in directory: String? = nil) {
@@ -67,8 +69,8 @@ package final class SearchIndex: Sendable {
         (self.memory, self.table, self.covered, size) = (memory, table, covered, end)
     }
 
-    /// Creates an index from an untrusted copy of `bytes`; nil unless every part is in bounds and
-    /// passes its checksum.
+    /// Creates an index by copying its untrusted serialised form; nil unless each section of
+    /// `bytes` is in bounds and passes its checksum.
     package init?(copying bytes: UnsafeRawBufferPointer) {
         func number(_ offset: Int) -> UInt32 {
             UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self))

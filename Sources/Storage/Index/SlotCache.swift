@@ -4,7 +4,8 @@ import GrepvineDistCore
 /// not probe the index again. A cached slot is occupied but may belong to another key, so the
 /// caller must compare keys.
 struct SlotCache: ~Copyable {
-    /// A cached slot, valid only while its generation is current.
+    /// A cached pointer to a key index slot, valid only until `removeAll` advances the cache's
+    /// generation.
     private struct Entry {
         var slot: UnsafeMutablePointer<UInt64>?
         var hash = KeyHash(bits: 0)

@@ -74,7 +74,7 @@ package final class MemorySegment: @unchecked Sendable {
         let address = mmap(
             base, footprint, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset))
         guard address == base else { return false }
-        // Cold values are accessed randomly, so disable readahead.
+        // Values spilled to disk are accessed randomly, so disable readahead.
         madvise(base, footprint, MADV_RANDOM)
         return true
     }
@@ -83,7 +83,8 @@ package final class MemorySegment: @unchecked Sendable {
     /// while memory allows.
     package func dropPages() { madvise(base, footprint, MADV_DONTNEED) }
 
-    /// Releases the memory beyond the huge pages that records up to `tail` use or will soon use.
+    /// Releases the unused memory at the end of the segment. Keeps the huge pages that hold records
+    /// up to `tail`, and the next one if appends will soon reach it.
     func releasePages(behind tail: Int) {
         let hugePageSize = Int(UpcomingHugePage.size)
         let first = Int(bitPattern: base)

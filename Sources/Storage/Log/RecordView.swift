@@ -81,7 +81,8 @@ package struct RecordView {
         UnsafeRawBufferPointer(start: start + RecordLayout.headerSize, count: keyLength)
     }
 
-    /// The value's bytes. Reading a cold value blocks on the disk unless it is in the page cache.
+    /// The value's bytes. If the value was spilled to disk, reading it blocks unless it is in the
+    /// page cache.
     package var value: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
             start: fullRecordStart + valueStart, count: valueLength)
@@ -97,7 +98,8 @@ package struct RecordView {
         UnsafeRawBufferPointer(start: fullRecordStart, count: size)
     }
 
-    /// The start of the full record, which for a stub is in a cold segment.
+    /// The start of the full record. If this view is the in-memory stub of a spilled record, that
+    /// is in a segment mapped from disk.
     @inline(__always)
     private var fullRecordStart: UnsafeRawPointer { isStub ? coldRecord.start : start }
 
@@ -127,8 +129,8 @@ package struct RecordView {
         guard keyLength == other.count, let bytes = other.baseAddress else { return false }
         let own = start + RecordLayout.headerSize
         guard (8...32).contains(other.count) else { return memcmp(own, bytes, other.count) == 0 }
-        // Compare four overlapping words. `memcmp` would read past the key, into a cache line that
-        // was not prefetched.
+        // Compare the keys as four overlapping 8-byte words. `memcmp` would read past the key, into
+        // a cache line that was not prefetched.
         let last = other.count - 8
         func difference(_ offset: Int) -> UInt64 {
             own.loadUnaligned(fromByteOffset: min(offset, last), as: UInt64.self)

@@ -49,8 +49,8 @@ package struct PersistedSegment: Sendable {
                 (tail, tornBytes) = (offset, 0)
                 count += 1
             } else {
-                // Resynchronise: records start at multiples of eight, and almost never with eight
-                // zero bytes.
+                // No valid record starts here, so look for the next one: records start at multiples
+                // of eight, and almost never with eight zero bytes.
                 if bytes[offset..<min(offset + 8, bytes.count)].contains(where: { $0 != 0 }) {
                     tornBytes += 8
                 }
@@ -146,8 +146,8 @@ extension RecordStore {
     package var hasFreed: Bool { !segments.freed.isEmpty }
 
     /// Returns the serial numbers of segments freed since the last call. Delete them from the log
-    /// only after the current `deadRecords` are durable; otherwise an old value could reappear once
-    /// the record that replaced or deleted it is gone.
+    /// only after the current dead-record bitmaps (`deadRecords`) are durable; otherwise a restart
+    /// could revive an old value once the record that replaced or deleted it is gone.
     package mutating func takeFreed() -> [UInt64] { segments.takeFreed() }
 
     /// The dead-record bitmap of every persisted segment by serial number, including segments with
@@ -201,8 +201,8 @@ extension RecordStore {
         return outcome
     }
 
-    /// Evicts the values of a cold segment, which a store that does not spill has no memory for.
-    /// Tombstones are retained.
+    /// Evicts the values of a segment that was left on disk at startup, because this store has no
+    /// memory for them and spilling is off. Tombstones are retained.
     private mutating func evictSegment(
         _ persisted: PersistedSegment, _ dead: DeadRecordBitmap,
         _ outcome: inout SegmentRestoreResult

@@ -56,8 +56,8 @@ package struct SegmentSnapshot: Sendable {
         return record
     }
 
-    /// Returns whether a record is intact. Records in memory are trusted; cold records must pass
-    /// their checksum.
+    /// Returns whether a record is intact. Records in memory are trusted; records read from disk
+    /// must pass their checksum.
     package func isIntact(_ record: RecordView) -> Bool {
         !isCold || !record.isCorruptSentinel && record.hasValidChecksum
     }

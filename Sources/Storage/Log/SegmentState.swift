@@ -7,7 +7,8 @@ enum SegmentQueue: Int {
     case new
     /// Records that have survived an eviction scan (rule E1).
     case main
-    /// Tombstones and records no larger than their stubs, for which spilling saves no memory.
+    /// Records that stay in memory because spilling them to disk saves nothing: tombstones, and
+    /// records no larger than the stub that would replace them.
     case unspillable
     /// Stubs of records that were spilled to disk. These segments are not written to the log.
     case stubs
@@ -43,8 +44,8 @@ struct SegmentState {
     var dead = DeadRecordBitmap()
 
     var isFree: Bool { segment == nil }
-    /// Whether the segment holds full records rather than stubs, and so is written to the log if
-    /// there is one.
+    /// Whether the segment holds full records rather than the in-memory stubs of spilled ones. Only
+    /// such segments are written to the write-ahead log.
     var holdsFullRecords: Bool { segment != nil && queue != .stubs }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
 }

@@ -11,7 +11,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var open = InlineArray<4, Int>(repeating: 0)
     /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
     private var spare: MemorySegment?
-    /// The number of `releaseIdleSpare` calls since a segment last became the spare.
+    /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
     private var spareAge = 0
     private let maxSegmentSize: Int
     private let firstSegmentSize: Int
@@ -23,7 +23,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// The bytes of all records in memory segments, live or dead.
     private(set) var usedBytes = 0
     private(set) var deadBytes = 0
-    /// The bytes mapped for memory segments, including the spare.
+    /// The bytes mapped for memory segments, including a freed one that is retained for reuse.
     private(set) var mappedBytes = 0
     /// The bytes used by dead-record bitmaps.
     private(set) var bitmapBytes = 0
@@ -148,9 +148,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         (states[number].deadBytes, states[number].isMostlyDead)
     }
 
-    /// Returns the sealed segment with the highest share of dead bytes, among either cold or memory
-    /// segments; nil if none has dead bytes. `other`, the segment being scanned for eviction, is
-    /// skipped.
+    /// Returns the sealed segment with the highest share of dead bytes, among those on disk if
+    /// `isCold` and otherwise those in memory; nil if none has dead bytes. `other`, the segment
+    /// being scanned for eviction, is skipped.
     func bestCompactionVictim(excluding other: Int, isCold: Bool) -> Int? {
         var best: Int?
         for number in states.indices
@@ -329,8 +329,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         mappedBytes += segment.footprint
     }
 
-    /// Releases the spare segment about five seconds after it was retained, along with the unused
-    /// pages of open segments, which may have been the spare. Call about ten times per second.
+    /// Releases the spare (a freed segment retained for reuse) after about five seconds, along with
+    /// the unused pages of open segments, which may be reused spares. Call about ten times per
+    /// second.
     mutating func releaseIdleSpare() {
         spareAge += 1
         guard spareAge == 51 else { return }
@@ -424,7 +425,8 @@ extension SegmentTable {
         return number
     }
 
-    /// Marks a persisted segment that was not adopted for deletion from the log.
+    /// Schedules a segment from a previous boot for deletion from the write-ahead log, because the
+    /// store does not use it in place.
     mutating func discard(_ serial: UInt64) {
         lastSerial = max(lastSerial, serial)
         freed.append(serial)

@@ -4,8 +4,9 @@ package import GrepvineDistCore
 /// replaced in memory by a stub, and its value is read from the write-ahead log. Records are chosen
 /// by the same scan that evicts values when spilling is off (rule E1).
 extension RecordStore {
-    /// Processes the next group of records in the eviction victim, and spills the segment after its
-    /// last record. Returns the bytes scanned; nil if the scan cannot continue now.
+    /// Processes the next few records of the segment chosen for spilling to disk, and releases the
+    /// segment's memory after its last record. Returns the bytes scanned; nil if the scan cannot
+    /// continue now.
     ///
     /// - Parameter force: Also spills recently read records, because memory is nearly exhausted.
     mutating func spillGroup(force: Bool) -> Int? {
@@ -58,8 +59,8 @@ extension RecordStore {
         return stub
     }
 
-    /// Compacts the next record of a cold victim segment by loading it into memory if it is live.
-    /// Returns the bytes read; nil if space ran out or a disk read is pending.
+    /// Processes the next record of the on-disk segment being compacted, loading it into memory if
+    /// it is live. Returns the bytes read; nil if space ran out or a disk read is pending.
     mutating func compactColdRecord() -> Int? {
         guard isVictimResident() else { return nil }
         let start = RecordAddress(segment: compactor.victim, offset: compactor.position)
@@ -75,8 +76,8 @@ extension RecordStore {
         return size
     }
 
-    /// Returns whether the next part of the victim segment is in the page cache. If not, starts
-    /// readahead so that compaction can resume later.
+    /// Returns whether the next bytes of the on-disk segment being compacted are in the page cache.
+    /// If not, starts readahead so that compaction can resume later.
     private mutating func isVictimResident() -> Bool {
         guard compactor.position >= compactor.readUpTo else { return true }
         let state = segments.states[compactor.victim]
@@ -105,9 +106,9 @@ extension RecordStore {
         return true
     }
 
-    /// Recovers a cold segment that contains corruption. Record boundaries after the corruption are
-    /// known only from the stubs, so each stub's record is verified and either loaded into memory
-    /// or dropped.
+    /// Recovers the records of a corrupt on-disk segment. Record boundaries after the corruption
+    /// are known only from the in-memory stubs that point into the segment, so each stub's record
+    /// is verified and either loaded into memory or dropped.
     package mutating func salvage(serial: UInt64) {
         let number = segments.states.firstIndex { $0.isCold && $0.serial == serial }
         if let number { _ = salvage(number) }
@@ -168,8 +169,9 @@ extension RecordStore {
         return nil
     }
 
-    /// Returns the address to index for a record restored from a previous boot: its own address or,
-    /// in a cold segment, that of a new stub or in-memory copy.
+    /// Returns the address that the key index should hold for a record restored from a previous
+    /// boot: the record's own address or, if its segment stays on disk, that of a new in-memory
+    /// stub or copy.
     mutating func addressToIndex(of record: RecordView, at address: RecordAddress) -> RecordAddress
     {
         guard segments.states[address.segment].isCold else { return address }
@@ -178,7 +180,8 @@ extension RecordStore {
             markDead(address, record.size)
             return copy
         }
-        // A stub needs no disk space, so this works even if the copy above failed.
+        // Fall back to an in-memory stub that points at the record on disk. A stub needs no disk
+        // space, so this works even if copying the record failed.
         if let stub = appendStub(of: record, at: address) { return stub }
         fatalError("out of memory while loading the keys of records on disk")
     }

@@ -124,7 +124,7 @@ package struct IOBuffer: ~Copyable {
         return (base.unsafelyUnwrapped + tail).assumingMemoryBound(to: UInt8.self)
     }
 
-    /// Frees `amount` bytes at the tail. Moves the unread bytes to the front if at least half of
+    /// Makes space for `amount` more bytes. Moves the unread bytes to the front if at least half of
     /// the allocation is consumed and that suffices; otherwise at least doubles the allocation.
     /// Either way each byte is moved an amortised O(1) times.
     private mutating func compactOrGrow(_ amount: Int) {

@@ -54,7 +54,8 @@ package struct FaultInjector: Sendable {
         }
     }
 
-    /// The faults to inject into one flow, with an optional expiry time.
+    /// The faults to inject into one direction of the traffic with a peer, with an optional expiry
+    /// time.
     package struct Rule: Hashable, Sendable {
         package var faults: LinkFaults
         package var expiry: Instant?
@@ -62,8 +63,8 @@ package struct FaultInjector: Sendable {
 
     package private(set) var rules: [Flow: Rule] = [:]
     package private(set) var counts = ChaosCounts()
-    /// The delivery time of the last delayed frame of each flow. Later frames are not delivered
-    /// before it.
+    /// The delivery time of the last delayed frame, per peer and direction. Later frames are not
+    /// delivered before it.
     private var lastDue: [Flow: Instant] = [:]
     private var random: SeededGenerator
 
@@ -84,7 +85,7 @@ package struct FaultInjector: Sendable {
         }
     }
 
-    /// Removes the expired rules and returns their flows.
+    /// Removes the expired fault rules and returns the peer and direction of each.
     package mutating func expire(_ now: Instant) -> [Flow] {
         lastDue = lastDue.filter { $0.value > now }
         let expired = rules.filter { $0.value.expiry.map { $0 <= now } ?? false }.keys.sorted()
@@ -94,8 +95,8 @@ package struct FaultInjector: Sendable {
 
     package var nextExpiry: Instant { rules.values.compactMap(\.expiry).min() ?? .distantFuture }
 
-    /// Returns whether messages in this flow each need a verdict, because a rule applies or an
-    /// earlier frame is still delayed.
+    /// Returns whether each message to or from `peer` in this direction must go through `verdict`,
+    /// because a fault rule applies or an earlier frame is still delayed.
     package func affects(_ peer: NodeID?, _ direction: Direction, _ now: Instant) -> Bool {
         if rules.isEmpty && lastDue.isEmpty { return false }
         return faults(peer, direction) != nil

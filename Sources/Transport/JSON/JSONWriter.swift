@@ -21,7 +21,8 @@ package struct JSONWriter {
     private var depth = 0
     private var position = Position.afterName
 
-    /// Determines the separator before the next item. A top-level value needs none.
+    /// What was written last, which determines the separator before the next item. A top-level
+    /// value needs none.
     private enum Position { case afterName, afterBracket, afterItem }
 
     /// Appends the one value that `body` writes, without copying `output`.
@@ -51,7 +52,7 @@ package struct JSONWriter {
         output.append(UInt8(ascii: "\n"))
     }
 
-    /// Returns an object and a line feed.
+    /// Returns one JSON object with the given members, followed by a line feed.
     package static func line(_ members: (inout JSONWriter) -> Void) -> String {
         text { $0.object(members) } + "\n"
     }
@@ -120,7 +121,7 @@ package struct JSONWriter {
         value(string)
     }
 
-    /// The concrete overload keeps grep hits off the slower generic one.
+    /// Writes an `Int` member. Faster than the generic overload, which matters for grep results.
     package mutating func member(_ name: String, _ number: Int) {
         writeName(name)
         value(number)
@@ -207,7 +208,8 @@ package struct JSONWriter {
         position = .afterName
     }
 
-    /// Copies each run of bytes that need no escape in one step.
+    /// Writes a quoted, escaped JSON string. Consecutive bytes that need no escape are copied in
+    /// one step.
     private mutating func writeString(_ utf8: UnsafeBufferPointer<UInt8>) {
         bytes.append(UInt8(ascii: "\""))
         var start = 0

@@ -68,8 +68,8 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     package let limits: RESPLimits
     private var table: UnsafeMutablePointer<RESPArgumentRange>
     private var capacity = initialCapacity
-    /// `first` is the table index of the current command's first argument; `used` is the next free
-    /// index.
+    /// `first` is the index of the current command's first argument in the table of parsed argument
+    /// ranges; `used` is the next free index.
     private var first = 0
     private var used = 0
     /// The number of arguments of the current command still to be parsed; -1 until its array header

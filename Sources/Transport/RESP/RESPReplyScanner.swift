@@ -96,7 +96,7 @@ package struct RESPReplyScanner: Sendable {
         case .length(let count, let start):
             let bytes = isBulk && count >= 0 ? count + 2 : 0
             let pending = remainingValues - completedValues + max(count, 0) * valuesPerEntry
-            // Each pending value takes at least three bytes.
+            // Reject an oversized reply early: each value still to come takes at least three bytes.
             guard start + bytes + pending * 3 <= limit else {
                 return .invalid(.tooLong(limit: limit))
             }

@@ -60,7 +60,8 @@ private struct MsgpackWalker {
 
     private mutating func skipElements(_ count: Int, _ depth: Int) throws(MsgpackError) {
         guard depth < MsgpackValidator.maxDepth else { throw .tooDeep }
-        // Every element takes at least one byte.
+        // Every element takes at least one byte, so a count above the remaining bytes means
+        // truncated input.
         guard count <= bytes.count - offset else { throw .truncated }
         guard count <= budget else { throw .tooManyValues(limit: limit) }
         for _ in 0..<count { try skipValue(depth: depth + 1) }

@@ -57,7 +57,8 @@ package final class Connection {
     @exclusivity(unchecked) package private(set) var bytesSent: UInt64 = 0
     /// Whether the connection failed with ETIMEDOUT because the peer did not acknowledge sent data.
     package private(set) var didTimeOut = false
-    /// Whether the last `fill` used all the buffer space offered, so the socket may have more data.
+    /// Whether the last read from the socket filled all the buffer space offered, so the socket may
+    /// have more data.
     @exclusivity(unchecked) package private(set) var mayHaveMoreInput = false
     /// Whether the non-blocking connect is still in progress. Call `finishConnecting` once the
     /// socket is writable.

@@ -1,6 +1,7 @@
 import GrepvineTransport
 
-/// The result of one benchmark case: its operation, pipeline depth and median round.
+/// The result of one benchmark case: its operation, its pipeline depth and the measurements of the
+/// round with the median throughput.
 struct BenchResult: Sendable {
     var operation: BenchOperation
     var pipeline: Int
@@ -66,7 +67,7 @@ enum BenchReport {
         ]
     }
 
-    /// Writes the members that the JSON objects of all benchmarks share.
+    /// Writes the JSON fields that are common to the results of all benchmarks.
     static func writeMembers(of result: BenchResult, to json: inout JSONWriter) {
         let round = result.round
         json.member("test", result.operation.rawValue)

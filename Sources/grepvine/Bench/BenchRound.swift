@@ -1,6 +1,6 @@
 /// The latencies, CPU times and error counts measured in one benchmark round.
 struct BenchRound: Sendable {
-    /// One entry per reply.
+    /// The latency of each reply.
     var latencies = LatencyHistogram()
     /// Nanoseconds from the first command to the last reply.
     var elapsed: Int64 = 0

@@ -158,8 +158,8 @@ struct ClusterWorkload: Sendable {
         return round
     }
 
-    /// Returns the value to store under `key`. It begins with the key if that fits, as in `bench
-    /// --resp`.
+    /// Returns the value to store under `key`. The value begins with the key if that fits, as in
+    /// `bench --resp`.
     private func value(of key: Key) -> [UInt8] {
         guard size >= BenchKey.length else {
             return Array(repeating: UInt8(ascii: "v"), count: size)

@@ -74,7 +74,8 @@ struct LoadGenerator: ~Copyable {
         var round = BenchRound()
         let schedule = SendSchedule(plan, start: CurrentProcess.monotonicNanoseconds)
         for connection in connections { connection.prepare(plan) }
-        // A short time slice keeps this thread's own scheduling delay out of the measured latency.
+        // A short scheduler time slice keeps this thread's own wait for the CPU out of the measured
+        // latency.
         grepvine_shorten_time_slice()
         let ownTime = CPUTime.ofThisThread
         var issued = 0

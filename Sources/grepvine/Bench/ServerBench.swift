@@ -125,8 +125,8 @@ private struct ServerResult {
     let address: Address
     let result: BenchResult
 
-    /// Formats results as a table. Each group is one case on all servers, and its first server is
-    /// the baseline.
+    /// Formats results as a table. Each group holds the results of one benchmark case for all
+    /// servers, which are compared with the first.
     static func table(_ groups: [[ServerResult]]) -> String {
         guard groups.contains(where: { $0.count > 1 }) else {
             return BenchReport.table(groups.joined().map(\.result))

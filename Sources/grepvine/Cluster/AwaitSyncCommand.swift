@@ -29,7 +29,7 @@ private struct SyncWaiter {
     /// The synchronisation state that one member last reported.
     private struct NodeSyncState {
         let name: String
-        /// Nil if the member did not reply.
+        /// The member's anti-entropy status; nil if the member did not reply.
         let report: RepairReport?
         let isInSync: Bool
     }
@@ -75,8 +75,9 @@ private struct SyncWaiter {
         for member in memberList.members {
             let wasInSync = nodes.first { $0.name == member.name }?.isInSync ?? false
             let request = RepairRequest(startsRepair: !wasInSync)
-            // The reported age is relative to the reply, which is later than this, so the check is
-            // conservative.
+            // A member is in sync if its data was last found fully replicated after the wait began.
+            // It reports how long ago that was as of its reply, so taking the elapsed time before
+            // the request errs on the safe side.
             let requestedAt = elapsed
             let report = try? await client.repair(request, of: member.address)
             let isProven = report?.maxTimeSinceReplicated.map { $0 < requestedAt } ?? false

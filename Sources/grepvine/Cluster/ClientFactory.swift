@@ -10,7 +10,8 @@ struct ClientFactory: Sendable {
         configuration.name = "grepvine \(name)"
         switch name {
         case "grep", "keys", "backup create": configuration.grepTimeout = values.duration("timeout")
-        // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
+        // For `await-sync`, `--timeout` bounds the entire wait; each request keeps the default
+        // timeout.
         case "await-sync": break
         default: configuration.timeout = values.duration("timeout")
         }
@@ -55,7 +56,8 @@ struct ClientFactory: Sendable {
 }
 
 extension CommandError {
-    /// A failure for the terminal. The message says so if the request may have been applied.
+    /// Converts a request's failure to a command-line error. If the request may have been applied,
+    /// the message says so.
     init(_ failure: Failure) {
         let message = failure.isDefinite ? failure.message : failure.indefinite.message
         let isUnreachable = failure.code == .disconnected || failure.code == .unreachable

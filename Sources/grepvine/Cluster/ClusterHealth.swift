@@ -6,7 +6,7 @@ struct ClusterHealth: Sendable {
     /// One member's gossip state and the health reports that it returned.
     struct MemberHealth: Sendable {
         var member: MemberStatus
-        /// Nil if the member was not queried or did not reply.
+        /// The member's report on its own health; nil if it was not queried or did not reply.
         var health: NodeHealth?
         var repair: RepairReport?
         /// The error message if the query failed.
@@ -109,8 +109,8 @@ extension ClusterHealth.MemberHealth {
         ]
     }
 
-    /// The time since the member's least recently verified partition was found in sync with its
-    /// reachable replicas.
+    /// How long ago anti-entropy last found the member in sync with its reachable replicas, for the
+    /// partition where that is longest ago.
     private var lastSyncText: String {
         guard let repair, repair.partitions > 0 else { return "-" }
         return repair.maxTimeSinceInSync.map { "\($0.wholeMilliseconds / 1000)s ago" } ?? "not yet"

@@ -74,7 +74,8 @@ extension Invocation {
 struct KeyDeletion {
     private let cluster: ClientFactory
     let level: Consistency?
-    /// The version of an earlier attempt that is being retried (`--retrying`).
+    /// The write version to reuse when retrying an earlier delete (`--retrying`); nil for a new
+    /// delete.
     let version: Version?
     private(set) var deleted = 0
     private(set) var failures: [(key: Key, error: CommandError)] = []

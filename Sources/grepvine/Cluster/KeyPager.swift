@@ -1,15 +1,15 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Lists the cluster's keys in order, one page at a time. It greps for documents without a line
-/// that fails to match the empty pattern, which selects every key, including those with empty or
-/// binary values.
+/// Lists the cluster's keys in order, one page at a time. It uses the equivalent of `grep
+/// --files-without-match -v ''`, which selects every key, including those with empty or binary
+/// values.
 struct KeyPager {
     private static let pageSize = 50_000
 
     private var query: GrepQuery
     private(set) var isFinished = false
-    /// The partitions that some page could not search, and the reasons.
+    /// The partitions that could not be searched for at least one page of keys, and the reasons.
     private(set) var gaps = GrepSummary()
 
     init(_ values: ResolvedSettings) throws(CommandError) {

@@ -21,7 +21,7 @@ struct MemberList: Sendable {
         MemberList(try await client.topology(), try await client.members())
     }
 
-    /// One warning for each non-member.
+    /// One warning for each live node that gossips with the cluster but is not a member.
     var warnings: [String] {
         nonMembers.map {
             "skipped \($0.name) at \($0.address), which is not a member of the cluster"

@@ -10,7 +10,8 @@ struct ArgumentParser {
     /// The help page requested: `--help` or `--help-all`.
     enum HelpLevel { case short, full }
 
-    /// `values` holds the settings from the file and the environment, which flags override.
+    /// Creates a parser for a command's arguments. `values` holds the settings from the
+    /// configuration file and the environment, which flags override.
     init(_ command: Command, _ words: some Sequence<RawArgument>, over values: ResolvedSettings) {
         self.command = command
         self.values = values

@@ -11,7 +11,8 @@ struct GrepJSON {
         }
     }
 
-    /// `hit` holds the totals of the document, and `size` is the number of bytes printed for it.
+    /// Appends the `end` record of a document. `hit` holds the document's totals, and `size` is the
+    /// number of bytes printed for it.
     func end(_ hit: DocumentHit, printed size: Int, to bytes: inout [UInt8]) {
         Self.appendRecord("end", hit.key, to: &bytes) { json in
             json.member("binary_offset", hit.binaryOffset)
@@ -75,7 +76,8 @@ struct GrepJSON {
         }
     }
 
-    /// Appends a record about one document. `members` writes the members of `data` after `path`.
+    /// Appends one JSON line about a document. The `members` closure writes the fields of its
+    /// `data` object that follow `path`.
     private static func appendRecord(
         _ type: String, _ key: Key, to bytes: inout [UInt8], _ members: (inout JSONWriter) -> Void
     ) {
@@ -88,7 +90,8 @@ struct GrepJSON {
         }
     }
 
-    /// Writes the members of a duration. ripgrep sorts members by name only in its summary.
+    /// Writes the JSON fields of a duration. ripgrep sorts them by name only in its summary record,
+    /// which `isSorted` mimics.
     private static func write(_ time: Duration, isSorted: Bool, to json: inout JSONWriter) {
         let (wholeSeconds, rest) = max(0, time.wholeNanoseconds)
             .quotientAndRemainder(dividingBy: 1_000_000_000)

@@ -12,12 +12,13 @@ struct GrepOutcome: Hashable {
         self.messages = messages
     }
 
-    /// Derives the outcome from a grep's summary.
+    /// Derives the exit code and warnings from a grep's summary.
     ///
     /// - Parameters:
-    ///   - query: The query, used to name the limit that was reached; nil suppresses that warning.
-    ///   - isTerminal: Omits the cursor, since an interactive user would rather raise the limit
-    ///     than copy it.
+    ///   - query: The query, used to name the result limit that was reached; nil suppresses that
+    ///     warning.
+    ///   - isTerminal: Whether to omit the pagination cursor from warnings, since an interactive
+    ///     user would rather raise the limit than copy a cursor.
     init(
         _ summary: GrepSummary, hasMatches: Bool, query: GrepQuery?, isTerminal: Bool = false
     ) {

@@ -12,7 +12,8 @@ struct GrepPrinter {
 
     /// Running totals for a document whose hits arrive in several batches.
     private struct DocumentProgress {
-        /// The line number that would continue the current group without a separator.
+        /// The number of the line after the last one printed. Any other line starts a new group,
+        /// which may need a `--` separator.
         var nextLine: Int
         var matchingLines = 0
         var matches = 0

@@ -10,7 +10,8 @@ struct GrepRequest {
     /// The local files to search; nil for a cluster search.
     let files: FileSelection?
 
-    /// The first of `arguments` is the pattern, unless `-e` or `-f` was given.
+    /// Parses the flags and arguments of `grep`. The first of `arguments` is the pattern, unless
+    /// `-e` or `-f` was given.
     init(
         _ values: ResolvedSettings, arguments: [RawArgument], console: Console
     ) throws(CommandError) {
@@ -190,7 +191,8 @@ struct GrepRequest {
             query.binary = values.toggle("binary") ? .report : .skip
         }
         style.skipsBinary = query.binary == .skip
-        // JSON output contains all hits and reports the offset of the NUL byte.
+        // With JSON output, a binary document's matching lines are all printed, with the offset of
+        // its NUL byte, instead of a "binary file matches" notice.
         if query.binary == .report, style.format == .json { query.binary = .splitAtNUL }
     }
 

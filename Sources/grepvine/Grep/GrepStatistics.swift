@@ -7,7 +7,8 @@ struct GrepStatistics: Hashable, Sendable {
     private(set) var matches = 0
     private(set) var printed = 0
 
-    /// Counts a hit. A document that arrives in several parts is counted once, with the first.
+    /// Adds a hit to the totals. A large document arrives as several hits, and only the first
+    /// counts as a document.
     mutating func add(_ hit: DocumentHit, isFirst: Bool, printed bytes: Int) {
         if isFirst { documents += 1 }
         matchingLines += hit.matchingLines
@@ -19,7 +20,8 @@ struct GrepStatistics: Hashable, Sendable {
     /// time.
     func append(_ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]) {
         let time = GrepJSON.seconds(elapsed)
-        // Queries for line counts or keys do not count individual matches, so that line is omitted.
+        // A grep that returns only line counts or keys does not count individual matches, so omit
+        // the "N matches" line.
         let matches = matches == 0 && matchingLines > 0 ? "" : "\n\(matches) matches"
         bytes +=
             """

@@ -34,8 +34,8 @@ extension Completion {
         """
     }
 
-    /// The `case` branches for command groups such as `config`, which complete the subcommand and
-    /// append it to `$command`.
+    /// The bash `case` branches for commands that have subcommands, such as `config`. Each branch
+    /// completes the subcommand and appends it to `$command`.
     private static var groups: String {
         tree.filter { !$0.subcommands.isEmpty }.map { group in
             let words = group.subcommands.map { lastWord(of: $0) }.joined(separator: " ")

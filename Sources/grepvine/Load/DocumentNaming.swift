@@ -10,7 +10,8 @@ struct DocumentNaming: Sendable {
         self.strip = strip.bytes
     }
 
-    /// Returns nil if the stripped path is empty or the key would exceed the maximum key length.
+    /// Returns the key for a file's path; nil if nothing remains after `--strip` or the key would
+    /// exceed the maximum key length.
     func key(for path: [UInt8]) -> Key? {
         let rest = path.starts(with: strip) ? path.dropFirst(strip.count) : path[...]
         let name = prefix + rest

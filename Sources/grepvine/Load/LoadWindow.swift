@@ -13,8 +13,8 @@ struct LoadWindow: Sendable {
         maxDocuments = documents
     }
 
-    /// Returns the next file to send, or nil if the window is full or no files remain. An empty
-    /// window admits a file of any size.
+    /// Returns the next file to send, or nil if none remain or the limits on files in flight are
+    /// reached. If nothing is in flight, a file of any size is allowed.
     mutating func next() -> DocumentFile? {
         guard let file = pending.first, documents < maxDocuments,
             documents == 0 || bytes + file.size <= Self.maxBytes

@@ -33,7 +33,8 @@ extension ServerConfiguration {
     init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
         isNamedByHost = values["name"]?.origin == .defaultValue
-        // A standalone node in proxy mode never sends its address to others, so loopback will do.
+        // A node without seeds that proxies Redis commands instead of redirecting them never sends
+        // its address to others, so it can advertise loopback.
         let hasExplicitAdvertise = values["advertise"].map { $0.origin != .defaultValue } ?? false
         if Self.wildcardAddresses.contains(listenHost), !hasExplicitAdvertise, node.seeds.isEmpty,
             node.respMode == .proxy
@@ -43,8 +44,8 @@ extension ServerConfiguration {
         try check()
     }
 
-    /// Applies the settings shared by `serve` and `dev`, each through its binding in the setting
-    /// table.
+    /// Builds a server configuration from the settings that `serve` and `dev` share, assigning each
+    /// to the property named in the setting table.
     init(common values: ResolvedSettings) {
         self.init()
         node.scriptEngine = .lua

@@ -24,7 +24,7 @@ enum SettingOrigin: Hashable, Sendable {
 struct ResolvedSettings: Sendable {
     /// The value of one setting and its source.
     struct Value: Hashable, Sendable {
-        /// One element unless the kind is a list.
+        /// The setting's raw values: exactly one, unless the setting is a list.
         var parts: [RawArgument]
         var origin: SettingOrigin
     }
@@ -39,7 +39,7 @@ struct ResolvedSettings: Sendable {
 
     init(_ settings: [Setting]) { self.settings = settings }
 
-    /// Returns nil if the setting is unset and has no default.
+    /// Returns the value of the setting with this flag name; nil if it is unset and has no default.
     subscript(flag: String) -> Value? { values[flag] }
 
     /// Validates and sets a value, replacing any from an earlier source. A repeated flag

@@ -8,12 +8,13 @@ struct Setting: Sendable {
         /// No default; the help text describes the behaviour when the setting is unset.
         case none
         case text(String)
-        /// The host name and the value of `port`, which is unique among the nodes of a machine.
+        /// The default is the host name combined with the `port` setting, so that nodes on one
+        /// machine differ.
         case hostAndPort
         case hostName
-        /// The value of another setting.
+        /// The default is the value of another setting.
         case same(as: String)
-        /// A value that depends on `gossip.preset`.
+        /// The default depends on the `gossip.preset` setting.
         case byPreset(local: String, lan: String, wan: String)
 
         var isDerived: Bool {

@@ -121,7 +121,8 @@ indirect enum SettingKind: Hashable, Sendable {
 
     var isBytes: Bool { if case .bytes = self { true } else { false } }
 
-    /// Normalises a value. Choices are case-insensitive and are converted to lowercase.
+    /// Returns a setting's value in canonical form: lowercase if it is one of a fixed set of
+    /// choices, otherwise unchanged.
     func canonical(_ part: RawArgument) -> RawArgument {
         guard case .choice = elementKind, let text = part.text else { return part }
         return RawArgument(text.lowercased())

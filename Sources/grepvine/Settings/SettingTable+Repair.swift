@@ -1,6 +1,7 @@
 import GrepvineServer
 
-/// Settings for hinted handoff, anti-entropy repair, tombstone purging and scrubbing.
+/// Settings for hinted handoff, anti-entropy repair, tombstone purging and scrubbing (periodic
+/// checksum verification).
 extension Setting {
     private static let nodes = ["serve", "dev", "config show"]
 

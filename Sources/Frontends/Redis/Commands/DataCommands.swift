@@ -44,8 +44,9 @@ enum DataCommands {
         }.map(\.name) + ["dump"]
     ).subtracting(["hlen", "llen", "scard", "zcard", "xlen", "xpending"])
 
-    /// Executes a single-key command. A write, or a read that may need chunks, runs as an atomic
-    /// command. Any other read fetches the value and evaluates the command locally.
+    /// Executes a single-key command. A write, or a read of a collection that may be split into
+    /// separately stored chunks, runs as an atomic command (with Paxos). Any other read fetches the
+    /// value and evaluates the command locally.
     static func execute(
         _ client: ClientHandle, _ arguments: RESPArguments, isWrite: Bool, node: inout Node,
         output: borrowing IOBuffer

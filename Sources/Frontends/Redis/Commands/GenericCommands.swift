@@ -14,7 +14,9 @@ enum GenericCommands {
         }
     ]
 
-    /// Handlers that avoid a Paxos round for commands that `AtomicCommand.commands` declares.
+    /// Handlers, by command name, that replace the default handler of a command in
+    /// `AtomicCommand.commands`. They use an ordinary read or write where possible, to avoid a
+    /// Paxos round.
     static let directHandlers: [String: RESPCommandSpec.Handler] = [
         "exists": { DataCommands.read($0, .existingCount, $1, node: &$2, output: $3) },
         "type": { DataCommands.read($0, .type, $1, node: &$2, output: $3) },

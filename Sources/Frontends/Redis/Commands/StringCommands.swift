@@ -20,7 +20,9 @@ enum StringCommands {
         ) { setPairs($0, $1, node: &$2, output: &$3) },
     ]
 
-    /// Handlers that avoid a Paxos round for commands that `AtomicCommand.commands` declares.
+    /// Handlers, by command name, that replace the default handler of a command in
+    /// `AtomicCommand.commands`. They use an ordinary read or write where possible, to avoid a
+    /// Paxos round.
     static let directHandlers: [String: RESPCommandSpec.Handler] = [
         "get": { DataCommands.read($0, .get, $1, node: &$2, output: $3) },
         "strlen": { DataCommands.read($0, .length, $1, node: &$2, output: $3) },

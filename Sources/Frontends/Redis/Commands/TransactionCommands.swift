@@ -146,7 +146,7 @@ enum TransactionCommands {
             var transaction = Transaction(.commands(commands))
             transaction.database = client.state.database
             for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
-                // The key was watched twice and changed in between.
+                // Abort if the key was watched twice and changed in between.
                 guard transaction.watched[key] ?? version == version else {
                     return client.reply(&output) { $0.appendNullArray(client.state.version) }
                 }
@@ -167,8 +167,8 @@ enum TransactionCommands {
             prefixed: client.state.database > 0 ? countCommandsWithKeys(multiState) : nil)
     }
 
-    /// A non-atomic transaction with more commands is treated as a bulk load and pipelined, because
-    /// waiting for each reply would be slow.
+    /// Maximum number of commands that a non-atomic transaction runs one at a time. A longer one is
+    /// treated as a bulk load and pipelined, because waiting for each reply would be slow.
     private static let maxSequentialCommands = 32
 
     /// Rewrites EVALSHA as EVAL if the script is cached. Returns other commands unchanged.

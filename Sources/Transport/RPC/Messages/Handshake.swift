@@ -8,8 +8,9 @@ package enum ProtocolVersion {
     /// The first version in which replicas return the values of many keys in one frame and track
     /// the partitions in which they may have missed writes.
     package static let batchedValueReads: UInt16 = 4
-    /// The first version in which the header clock of a forwarded atomic command is no earlier than
-    /// the time it was sent, so the receiver can compute the command's age.
+    /// The first version in which a node that forwards an atomic command to the key's proposer puts
+    /// a clock no earlier than the send time in the frame header, so that the receiver can compute
+    /// the command's age.
     package static let timestampedForwarding: UInt16 = 5
     /// The first version in which a client may batch reads or writes into one frame, and the
     /// handshake reply states whether the node keeps all values in memory.

@@ -4,9 +4,10 @@ package import GrepvineDistCore
 // fixed binary layout and carry records in the storage format, so a replica appends the received
 // bytes without re-encoding them (design decision 0003).
 
-/// The body of a `write` frame: a 24-byte header, the saved replies of any atomic commands that
-/// produced the record, and the record. Header byte 0 is the kind of write, bytes 1 to 7 are the
-/// length of the replies, and the rest is the expected version or the ballot.
+/// The body of a `write` frame: a 24-byte header, the client replies of any atomic
+/// (read-modify-write) commands that produced the record, and the record. Header byte 0 is the kind
+/// of write, bytes 1 to 7 are the length of the replies, and the rest is the expected version or
+/// the Paxos ballot.
 package struct WriteMessage {
     /// For a conditional write: the replica accepts the record only if its stored version is not
     /// higher than this one.
@@ -156,8 +157,8 @@ package enum ReadMessage {
 package struct PromiseMessage: Hashable, Sendable {
     package var ballot: Version
     package var wantsValue = false
-    /// The transaction for which the promise is an intent. Other proposers must learn that
-    /// transaction's outcome before they preempt the promise.
+    /// The multi-key transaction that reserves the key through this Paxos promise, if any. Other
+    /// proposers must learn that transaction's outcome before they preempt the promise.
     package var transaction: CommitRecord.ID?
 
     package init(

@@ -16,7 +16,7 @@ struct FileWalk {
     private struct PendingPath {
         var path: [UInt8]
         var depth: Int
-        /// The name that `--glob` patterns are matched against.
+        /// The file's path in the form that `--glob` patterns are matched against.
         var key: [UInt8]
     }
 
