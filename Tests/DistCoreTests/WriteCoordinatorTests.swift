@@ -197,7 +197,7 @@ struct WriteCoordinatorTests {
         #expect(failure.version == Self.writeVersion)
         #expect(
             failure.message
-                == "QUORUM needs 2 of 3 replicas, 1 replied (unreachable: n0, n2); "
+                == "QUORUM needs 2 of 3 replicas, 1 replied (unavailable: n0, n2); "
                 + "the write may have been applied (version \(Self.writeVersion))")
         #expect(write.fail() == .wait)
     }
@@ -215,7 +215,7 @@ struct WriteCoordinatorTests {
         #expect(
             quorumFailure.failure { "n\($0.low)" }.message.hasPrefix(
                 "QUORUM needs 2 of 3 replicas, 0 replied (out of memory or disk space: n0;"
-                    + " unreachable: n2); "))
+                    + " unavailable: n2); "))
     }
 
     @Test("a write finishes only once and still counts late acks")

@@ -72,15 +72,17 @@ package struct QuorumFailure: Hashable, Sendable {
                 "\(nodes) \(Self.list(outOfMemory.map(name))) reached \(their) memory or disk limit"
                 + " (--max-memory)"
         }
-        let isUnreachable = [.unavailable, .timedOut, .stale, .overloaded].contains(code)
+        let isUnavailable = [.unavailable, .timedOut, .stale, .overloaded].contains(code)
         let groups = [
             ("out of memory or disk space", outOfMemory),
-            (isUnreachable ? "unreachable" : "failed", others),
+            (isUnavailable ? "unavailable" : "failed", others),
         ]
         .filter { !$0.1.isEmpty }.map { "\($0.0): \(Self.list($0.1.map(name)))" }
         let detail = groups.isEmpty ? "" : " (\(groups.joined(separator: "; ")))"
         if code == .stale { return "no replica that replied has the requested version" + detail }
-        let progress = code == .unavailable ? "available" : "replied"
+        // A request that was rejected before it was sent counts live replicas instead of replies.
+        let countsLive = code == .unavailable && isDefinite && reached + missing.count == owners
+        let progress = countsLive ? "available" : "replied"
         return "\(level.rawValue) needs \(needed) of \(owners) replicas, \(reached) \(progress)"
             + detail
     }
