@@ -46,6 +46,9 @@ extension Client {
                 timeout: timeout)
             if reply == CollectionPage.staleRoot { return nil }
             if reply == CollectionPage.invalidRoot { return root }
+            if case .error(let text) = reply {
+                throw Failure(.badResponse, "the node cannot reassemble collection \(key): \(text)")
+            }
             guard let page = CollectionPage(reply), var entry = root ?? page.root else {
                 throw Failure.unexpectedResponse
             }

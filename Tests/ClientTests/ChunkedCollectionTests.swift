@@ -81,6 +81,43 @@ struct ChunkedCollectionTests {
         }
     }
 
+    private func send(
+        _ read: CollectionRead, on key: Key, _ client: Client
+    ) async throws -> CommandReply {
+        try await run(read.command, on: key, client)
+    }
+
+    @Test("a read that began at the proposer finishes although a writer drops its chunks")
+    func pinnedChunks() async throws {
+        try await withNode { client in
+            try await fill("k", with: "rpush", client)
+            let first = CollectionRead(root: nil, cursor: 0, maxBytes: 2048)
+            let page = try #require(CollectionPage(try await send(first, on: "k", client)))
+            try #require(page.next != nil)
+            try await run(AtomicCommand("ltrim", "0", "299"), on: "k", client)
+            let entry = try await client.reassembled(page.root, of: "k", nil, nil)
+            #expect(entry?.text == Self.elements.map { $0 + "\n" }.joined())
+        }
+    }
+
+    @Test("the proposer loads no chunk that only the client's root names")
+    func forgedRoot() async throws {
+        try await withNode { client in
+            try await fill("k", with: "rpush", client)
+            let root = try await root(of: "k", client)
+            // A quorum read would find this plain value and return it as a chunk.
+            var lines = root.value.split(separator: 10, omittingEmptySubsequences: false)
+            var fields = lines[1].split(separator: 9, omittingEmptySubsequences: false)
+            let chunk = try await self.root(of: Key(Array("k#".utf8) + fields[1]), client)
+            try await client.set("k#forged", chunk.value)
+            fields[1] = Array("forged".utf8)[...]
+            lines[1] = Array(fields.joined(separator: [9]))[...]
+            let forged = CollectionRead.Root(root.contentType, Array(lines.joined(separator: [10])))
+            let read = CollectionRead(root: forged, cursor: 0, maxBytes: 4096)
+            #expect(try await send(read, on: "k", client) == CollectionPage.staleRoot)
+        }
+    }
+
     @Test("a read whose chunks were replaced returns the newer version")
     func replacedChunks() async throws {
         try await withNode { client in

@@ -81,6 +81,24 @@ extension ClusterTests {
             }
         }
 
+        @Test("a collection with a missing chunk is named, and the other keys are backed up")
+        func missingChunk() async throws {
+            try await ProcessCluster.run { cluster in
+                let redis = try cluster.redis(0)
+                try Self.fill(redis)
+                let server = "127.0.0.1:\(cluster.plans[0].port)"
+                let chunks = try await ServerProcess.run(
+                    ServerProcess.binary, ["keys", "--prefix", "queue#", "--server", server])
+                let chunk = try #require(chunks.output.split(separator: "\n").first)
+                try #require(try redis.call("DEL", String(chunk)).integer == 1)
+                let directory = cluster.directory.path + "/backup"
+                let created = try await Self.tool(cluster, "backup", "create", directory)
+                #expect(created.code == 3 && created.output.contains("queue is not in the backup"))
+                let verified = try await Self.tool(cluster, "backup", "verify", directory)
+                #expect(verified.output.contains("506 keys are valid"))
+            }
+        }
+
         @Test("verify reports a corrupt record, and restore still loads the valid ones")
         func corruption() async throws {
             try await ProcessCluster.run { cluster in

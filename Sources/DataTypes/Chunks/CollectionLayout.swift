@@ -17,6 +17,9 @@ package struct CollectionLayout {
         }
     }
 
+    /// The maximum number of parts in one page. It bounds the work for a root whose sizes are false.
+    private static let maxPartsPerPage = 1024
+
     private let parts: [Part]
 
     /// Creates the layout from `root`, the record under a chunked collection's own key. Returns nil
@@ -54,7 +57,8 @@ package struct CollectionLayout {
     package func range(from cursor: Int, maxBytes: Int, minCount: Int) -> Range<Int> {
         let start = min(cursor, parts.count)
         var (end, remaining) = (start, maxBytes)
-        while end < parts.count, parts[end].size <= remaining || end - start < minCount {
+        let limit = min(parts.count, start + Self.maxPartsPerPage)
+        while end < limit, parts[end].size <= remaining || end - start < minCount {
             remaining -= max(0, min(parts[end].size, remaining))
             end += 1
         }

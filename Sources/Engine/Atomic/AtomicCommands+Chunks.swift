@@ -141,6 +141,15 @@ extension AtomicCommands {
         context.write(
             record, for: .atomic(collection), isSingleRecord: true, replies: round.forwardedReplies)
     }
+
+    /// Deletes chunks that their collection no longer references, except those that are pinned.
+    func deleteChunks(_ names: [[UInt8]], of collection: Key, _ context: inout NodeContext) {
+        for name in names where !pinnedChunks.contains(name, of: collection) {
+            let chunk = ChunkedList.chunkKey(of: name, in: collection)
+            let ballot = context.clock.nextBallot(at: context.now.wall)
+            context.write(Record(chunk, nil, ballot), for: .cleanup)
+        }
+    }
 }
 
 extension NodeContext {
@@ -153,12 +162,5 @@ extension NodeContext {
         return split.chunks.map {
             Record(key: $0.key, version: ballot, contentType: $0.contentType, value: $0.text)
         } + [Record(key, split.value, ballot)]
-    }
-
-    mutating func deleteChunks(_ names: [[UInt8]], of collection: Key) {
-        for name in names {
-            let chunk = ChunkedList.chunkKey(of: name, in: collection)
-            write(Record(chunk, nil, clock.nextBallot(at: now.wall)), for: .cleanup)
-        }
     }
 }

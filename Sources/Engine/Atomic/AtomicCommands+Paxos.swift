@@ -128,7 +128,7 @@ extension AtomicCommands {
                 // This collection read is concurrent with the other commands of the batch, so it
                 // may see the value from before any of them ran.
                 var source = before
-                replies.append(read.reply(from: &source, version: version))
+                replies.append(reply(to: read, on: key, from: &source, version, context))
                 missingChunks.collect(from: &source)
                 continue
             }
@@ -207,7 +207,7 @@ extension AtomicCommands {
         guard let round = queues[key]?.round else { return }
         switch outcome {
         case .written(let version, _):
-            context.deleteChunks(round.chunks.dropped, of: key)
+            deleteChunks(round.chunks.dropped, of: key, &context)
             finishRound(key, .atomic(.ok, version), &context, &replica)
         // The round was preempted: no quorum has accepted the record, and none ever will.
         case .conflict(_, isDefinite: true):

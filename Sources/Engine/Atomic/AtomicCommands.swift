@@ -20,6 +20,7 @@ struct AtomicCommands {
     /// was applied to that command's key in `forwarded`.
     var outcomeQueries: [UInt64: UInt64] = [:]
     var orphanChunks = OrphanChunks()
+    var pinnedChunks = PinnedChunks()
 
     /// Whether any command or transaction is in flight, not counting blocked commands such as
     /// BLPOP.

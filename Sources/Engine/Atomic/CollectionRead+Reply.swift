@@ -3,13 +3,18 @@ import GrepvineDistCore
 
 /// Reassembly of chunked collections for clients (design decision 0057).
 extension CollectionRead {
+    /// The page size limit in bytes on a node that has spilled values to disk. Loading a spilled
+    /// chunk blocks the event loop, so other clients get their turn between small pages.
+    private static let maxDiskPageSize = 256 << 10
+
     /// Builds the reply from this node's local chunks, which are immutable and so need no quorum.
     /// Returns nil if a chunk is missing or the request does not carry the collection's root (the
     /// record that lists its chunks); the key's proposer then has to reply.
-    func reply(localChunk: ([UInt8]) -> [UInt8]?) -> CommandReply? {
+    func reply(mayReadDisk: Bool, localChunk: ([UInt8]) -> [UInt8]?) -> CommandReply? {
         guard let root else { return nil }
         guard let layout = CollectionLayout(root) else { return CollectionPage.invalidRoot }
-        let range = layout.range(from: cursor, maxBytes: maxBytes, minCount: 1)
+        let limit = mayReadDisk ? min(maxBytes, Self.maxDiskPageSize) : maxBytes
+        let range = layout.range(from: cursor, maxBytes: limit, minCount: 1)
         return layout.page(range, chunk: localChunk)?.reply
     }
 
@@ -18,7 +23,9 @@ extension CollectionRead {
     /// again with those chunks.
     ///
     /// - Parameter value: The value that the round read, before any of its commands changed it.
-    func reply(from value: inout StoredValue?, version: Version) -> CommandReply {
+    fileprivate func reply(
+        from value: inout StoredValue?, version: Version, isPinned: ([UInt8]) -> Bool
+    ) -> CommandReply {
         guard let current = value, current.contentType.isChunked else {
             return CollectionPage.staleRoot
         }
@@ -34,6 +41,11 @@ extension CollectionRead {
             : layout.range(from: cursor, maxBytes: maxBytes, minCount: 1)
         let unloaded = layout.chunkNames(in: range).filter { current.loadedChunks[$0] == nil }
         guard unloaded.isEmpty else {
+            // The root may come from the client, so its chunk names are not trusted.
+            let referenced = Set(ChunkedList.names(in: current.bytes))
+            guard unloaded.allSatisfy({ referenced.contains($0) || isPinned($0) }) else {
+                return CollectionPage.staleRoot
+            }
             value?.missingChunks = unloaded
             return .null
         }
@@ -46,5 +58,22 @@ extension CollectionRead {
                 expiry: current.expiry, mayBeStale: false)
         }
         return page.reply
+    }
+}
+
+extension AtomicCommands {
+    /// Builds the proposer's reply to a page request. If it returns the current root and more pages
+    /// follow, the root's chunks are pinned so that the client can read those pages.
+    mutating func reply(
+        to read: CollectionRead, on key: Key, from value: inout StoredValue?, _ version: Version,
+        _ context: borrowing NodeContext
+    ) -> CommandReply {
+        let reply = read.reply(from: &value, version: version) {
+            pinnedChunks.contains($0, of: key)
+        }
+        if let page = CollectionPage(reply), page.next != nil, let root = page.root {
+            pinnedChunks.pin(chunksOf: root.value, in: key, now: context.now.instant)
+        }
+        return reply
     }
 }

@@ -40,6 +40,7 @@ extension AtomicCommands {
     mutating func scanForOrphanChunks(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard orphanChunks.nextScan <= context.now.instant else { return }
         orphanChunks.nextScan = context.now.instant + OrphanChunks.interval
+        pinnedChunks.removeExpired(at: context.now.instant)
         orphanChunks.known += replica.takeNewChunks()
         guard !orphanChunks.known.isEmpty, context.isSoleOwner || context.time.isKnown else {
             return
@@ -61,6 +62,7 @@ extension AtomicCommands {
                     isLive ? record.map { ChunkedList.names(in: $0.value) } ?? [] : [])
             }
             if version.clock.wall >= cutoff || referencedChunks[collection]?.contains(name) == true
+                || pinnedChunks.contains(name, of: collection)
                 || proposer(of: partition, context, replica) != context.id
             {
                 retained.append(chunk)
@@ -92,7 +94,7 @@ extension AtomicCommands {
             !names.contains($0)
         }
         orphanChunks.known += chunks
-        context.deleteChunks(orphans, of: collection)
+        deleteChunks(orphans, of: collection, &context)
     }
 }
 

@@ -89,9 +89,11 @@ extension Node {
         case .atomic(let key, let command):
             guard validate(key, id) else { return }
             if let read = CollectionRead(command), context.isOwner(of: Partition(of: key)),
-                let page = read.reply(localChunk: {
-                    AtomicCommands.localChunk($0, of: key, &context, &replica)
-                })
+                let page = read.reply(
+                    mayReadDisk: replica.store.hasColdValues,
+                    localChunk: {
+                        AtomicCommands.localChunk($0, of: key, &context, &replica)
+                    })
             {
                 return context.reply(.atomic(page, .zero), to: id)
             }

@@ -85,7 +85,7 @@ package struct BackupWriter {
     ///
     /// - Parameters:
     ///   - began: The time at which the first key was read.
-    ///   - missing: The number of partitions that had no reachable owner.
+    ///   - missing: The number of partitions that could not be read completely.
     package mutating func finish(
         began: WallTime, missing: Int
     ) throws(DataDirectoryError) -> BackupManifest {

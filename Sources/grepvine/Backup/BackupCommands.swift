@@ -10,8 +10,8 @@ extension Command {
         details: [
             "Each key is read at the same consistency level as `get` and saved with its"
                 + " expiry time. Writes continue during the backup, so it is not a"
-                + " point-in-time snapshot. Exit code 3 means that some partitions could not be"
-                + " read; the backup is then marked incomplete."
+                + " point-in-time snapshot. Exit code 3 means that some partitions or keys could"
+                + " not be read; the backup is then marked incomplete."
         ]
     ) { invocation in
         let directory = invocation.path
@@ -24,6 +24,7 @@ extension Command {
         var progress = LoadProgress(
             "keys", isTerminal: console.errors.isTerminal,
             start: CurrentProcess.monotonicNanoseconds)
+        var unreadable: [(key: Key, failure: Failure)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
         try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
@@ -33,7 +34,7 @@ extension Command {
                 while !keys.isEmpty {
                     let next = keys.prefix(batch.size)
                     keys.removeFirst(next.count)
-                    let entries = try await client.get(next)
+                    let entries = try await readBatch(next, client, unreadable: &unreadable)
                     for key in next {
                         // Skip keys deleted since they were listed, and internal records such as
                         // those of open transactions.
@@ -51,7 +52,10 @@ extension Command {
             }
         }
         console.errors.write(progress.clearLineSequence)
-        let missing = pages.gaps.missing.count
+        for (key, failure) in unreadable {
+            console.printMessage("grepvine: \(key) is not in the backup: \(failure.cause)")
+        }
+        let missing = Set(pages.gaps.missing + unreadable.map { Partition(of: $0.key) }).count
         let manifest = try withCommandError { () throws(DataDirectoryError) in
             try writer.finish(began: began, missing: missing)
         }
@@ -63,6 +67,29 @@ extension Command {
             "\(BenchReport.grouped(manifest.keys)) keys"
                 + " (\(ByteSizeFormat.approximate(manifest.bytes))) in \(directory)\n")
         return missing == 0 ? .success : .partial
+    }
+
+    /// Reads a batch of keys. A collection that cannot be reassembled is added to `unreadable`, so
+    /// that it does not prevent the backup of the other keys.
+    private static func readBatch(
+        _ keys: ArraySlice<Key>, _ client: Client,
+        unreadable: inout [(key: Key, failure: Failure)]
+    ) async throws(Failure) -> [Key: Entry] {
+        do {
+            return try await client.get(keys)
+        } catch {
+            guard error.code == .conflict else { throw error }
+        }
+        var entries: [Key: Entry] = [:]
+        for key in keys {
+            do {
+                entries[key] = try await client.get(key)
+            } catch {
+                guard error.code == .conflict else { throw error }
+                unreadable.append((key, error))
+            }
+        }
+        return entries
     }
 
     static let backupVerify = Command(
