@@ -38,8 +38,9 @@ extension Client {
         var bytes: [UInt8] = []
         var cursor = 0
         while true {
-            let read = CollectionRead(
-                root: root.map { CollectionRead.Root($0.contentType, $0.value) }, cursor: cursor,
+            let read = CollectionPageRequest(
+                root: root.map { CollectionPageRequest.Root($0.contentType, $0.value) },
+                cursor: cursor,
                 maxBytes: configuration.maxFrame / 2)
             let (reply, _) = try await send(
                 .outcome(of: read.command, on: key), of: .owner(Partition(of: key)),

@@ -51,13 +51,13 @@ package struct StoredValue: Sendable {
         /// The members of a sorted set, in score order.
         case members([ScoredMember])
         case stream(StreamValue)
-        case edited(EditedCollection)
+        case edited(CollectionEditOverlay)
         case table(ChunkedTable)
 
         var encoded: [UInt8] {
             switch self {
-            case .elements(let elements): CollectionText.encode(elements)
-            case .members(let members): CollectionText.encode(members.map(\.element))
+            case .elements(let elements): CollectionTextCodec.encode(elements)
+            case .members(let members): CollectionTextCodec.encode(members.map(\.element))
             case .stream(let stream): stream.text
             case .edited(let lines): lines.encoded
             case .table(let table): table.text
@@ -137,22 +137,22 @@ package struct StoredValue: Sendable {
         switch contentType {
         case .hash, .set, .sortedSet:
             guard text.count > Self.editThreshold else { return }
-            parsed = .edited(EditedCollection(text, isByScore: contentType == .sortedSet))
+            parsed = .edited(CollectionEditOverlay(text, isByScore: contentType == .sortedSet))
             self.text = nil
         default: parse()
         }
     }
 
     /// The collection size in bytes above which a batch of commands records its changes in an
-    /// `EditedCollection` overlay. Smaller collections are read in microseconds.
+    /// `CollectionEditOverlay` overlay. Smaller collections are read in microseconds.
     private static let editThreshold = 16 << 10
 
-    /// Whether the value is held as an `EditedCollection`.
+    /// Whether the value is held as an `CollectionEditOverlay`.
     var isEdited: Bool { if case .edited? = parsed { true } else { false } }
 
-    /// Returns whether the collection can remain an `EditedCollection` (text plus pending edits),
-    /// which requires that it cannot grow past `limit` bytes. If not, converts it back to plain
-    /// text.
+    /// Returns whether the collection can remain a `CollectionEditOverlay` (text plus pending
+    /// edits), which requires that it cannot grow past `limit` bytes. If not, converts it back to
+    /// plain text.
     ///
     /// - Parameter bytes: The maximum number of bytes that the next command can add.
     mutating func staysEdited(adding bytes: Int, within limit: Int) -> Bool {
@@ -171,7 +171,7 @@ package struct StoredValue: Sendable {
         lines.change(name) { element in
             var part = element.map { StoredValue(.elements([$0]), contentType, expiry: nil) }
             change(&part)
-            element = part.flatMap { CollectionText.decode($0.bytes).first }
+            element = part.flatMap { CollectionTextCodec.decode($0.bytes).first }
         }
         parsed = .edited(lines)
         return !lines.isEmpty
@@ -185,7 +185,7 @@ package struct StoredValue: Sendable {
         switch contentType {
         case .sortedSet: parsed = (try? AtomicCommand.members(self)).map { .members($0) }
         case .stream, .chunkedStream: parsed = (try? StreamValue(self)).map { .stream($0) }
-        default: parsed = .elements(CollectionText.decode(bytes))
+        default: parsed = .elements(CollectionTextCodec.decode(bytes))
         }
     }
 

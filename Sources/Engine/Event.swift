@@ -18,9 +18,9 @@ package enum Event {
     case linkUp(NodeID, protocolVersion: UInt16 = 1)
     case linkDown(NodeID)
     /// A batch of results from the search thread.
-    case searched(SearchReport)
+    case searched(SearchResultBatch)
     /// The result of `Effect.index`.
-    case indexed(IndexReport)
+    case indexed(IndexBuildResult)
     /// A client disconnected; its streams and waiting requests are dropped.
     case sessionClosed(UInt64)
     /// The result of `Effect.resolve`: the addresses of a host name, empty if the lookup failed.
@@ -56,7 +56,7 @@ package struct RequestID: Hashable, Sendable {
 /// Large payloads are `indirect` to keep the enum small, because replies are copied several times.
 package enum Effect {
     case reply(Response, RequestID)
-    indirect case keys(KeysPage, RequestID)
+    indirect case keys(KeyspaceQueryResult, RequestID)
     /// Delivers a Pub/Sub message to a subscribed Redis client.
     indirect case message(PublishedMessage, to: UInt64)
     /// Delivers a line to a Redis client in MONITOR mode.
@@ -83,7 +83,7 @@ package enum Effect {
     indirect case index(IndexTask)
     /// Writes the node's identity and topology to the data directory, if there is one, before
     /// anything is sent.
-    indirect case persist(PersistentState)
+    indirect case persist(PersistedNodeState)
     indirect case log(LogEvent)
     /// Resolves a host name, off the node's thread.
     case resolve(Address)
@@ -127,7 +127,7 @@ package struct SeedDiagnosis: Hashable, Sendable {
 }
 
 /// The identity and topology that a node persists across restarts.
-package struct PersistentState: Hashable, Sendable {
+package struct PersistedNodeState: Hashable, Sendable {
     package var id: NodeID
     package var bootEpoch: UInt64
     package var topology: Topology?

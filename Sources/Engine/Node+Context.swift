@@ -16,7 +16,7 @@ extension Node {
     }
 
     /// The time of the latest event.
-    package var now: EventTime {
+    package var now: MonotonicAndWallTime {
         get { context.now }
         set { context.now = newValue }
     }
@@ -45,7 +45,7 @@ extension Node {
 
     /// Converts the machine's clock readings to cluster time and advances the node to it. The
     /// runtime calls this once per event-loop iteration and passes the result with every event.
-    package mutating func advanceClock(_ raw: EventTime) -> EventTime {
+    package mutating func advanceClock(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
         let now = context.time.corrected(raw)
         replica.advance(to: now, &context)
         return context.now
@@ -53,7 +53,7 @@ extension Node {
 
     /// Converts the machine's clock readings to the cluster's wall time, without advancing the
     /// node.
-    package func wall(at raw: EventTime) -> WallTime {
+    package func wall(at raw: MonotonicAndWallTime) -> WallTime {
         var time = context.time
         return time.corrected(raw).wall
     }

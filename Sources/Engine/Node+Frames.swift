@@ -18,7 +18,7 @@ extension Node {
         if kind.isClientTraffic { antiEntropy.lastServed = context.now.instant }
         // A timestamp too far in the future is counted and ignored (rule V3), but the frame is
         // still processed.
-        _ = context.clock.observe(HybridClock(rawValue: header.clock), at: context.now.wall)
+        _ = context.clock.observe(HybridTimestamp(rawValue: header.clock), at: context.now.wall)
         if let epoch = context.topology?.epoch, header.epoch > epoch {
             formation.pullTopology(from: peer, &context)
         }

@@ -44,7 +44,7 @@ extension Node {
     }
 
     /// Restarts the node with an empty store, under the ID of the member that it replaces.
-    private mutating func restart(as state: PersistentState) {
+    private mutating func restart(as state: PersistedNodeState) {
         // Announce that the old ID leaves, and close the connections made under it.
         stepGossip { $0.leave(now: $1, into: &$2) }
         context.effects.append(.peers([]))

@@ -75,7 +75,8 @@ package struct Node: ~Copyable {
     ///   - segmentLog: The on-disk log of the node's records; nil for an in-memory node.
     ///   - persisted: The records persisted by the previous boot.
     package init(
-        configuration: NodeConfiguration, state: PersistentState, seed: UInt64, now: EventTime,
+        configuration: NodeConfiguration, state: PersistedNodeState, seed: UInt64,
+        now: MonotonicAndWallTime,
         segmentLog: (any SegmentLog)? = nil, persisted: PersistedRecords? = nil
     ) {
         var generator = SeededGenerator(seed: seed)
@@ -115,7 +116,7 @@ package struct Node: ~Copyable {
     }
 
     /// Handles one event, leaving the resulting output in `effects` and the outboxes.
-    package mutating func handle(_ event: Event, at now: EventTime) {
+    package mutating func handle(_ event: Event, at now: MonotonicAndWallTime) {
         replica.advance(to: now, &context)
         switch event {
         case .request(let request, let id, let deadline):
@@ -194,7 +195,7 @@ package struct Node: ~Copyable {
         context.events.removeLast(context.events.count - start)
     }
 
-    private mutating func dispatch(_ event: InternalEvent) {
+    private mutating func dispatch(_ event: ComponentEvent) {
         switch event {
         case .partitionDirty(let partition, let owner):
             antiEntropy.markDirty(partition, at: owner, &context)
@@ -332,7 +333,7 @@ package struct Node: ~Copyable {
     }
 }
 
-extension EventTime {
+extension MonotonicAndWallTime {
     /// The wall time minus one second. An expiry before this time has passed on every clock that is
     /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
     /// discarded only after this margin.

@@ -18,7 +18,7 @@ package struct IndexTask: Sendable {
     package func run(
         in buffers: IndexBuildBuffers = IndexBuildBuffers(), directory: String? = nil,
         shouldStop: () -> Bool = { false }
-    ) -> IndexReport {
+    ) -> IndexBuildResult {
         let segment = order.snapshot
         var builder = SegmentIndexBuilder(segment.bytes, blockSize: blockSize, in: buffers)
         var offset = 0
@@ -30,7 +30,7 @@ package struct IndexTask: Sendable {
             }
             let record = segment.record(at: offset)
             guard segment.isIntact(record) else {
-                return IndexReport(order: order, index: nil, corruptSegment: segment.serial)
+                return IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
             }
             let key = offset + RecordLayout.headerSize
             let value = offset + record.valueStart
@@ -43,7 +43,7 @@ package struct IndexTask: Sendable {
             offset += record.size
         }
         let parts = builder.finish()
-        return IndexReport(
+        return IndexBuildResult(
             order: order,
             index: SearchIndex(parts: parts.all, covered: segment.tail, in: directory))
     }
@@ -52,12 +52,12 @@ package struct IndexTask: Sendable {
     private static let checkInterval = 256 << 10
 
     /// The report for a task that could not be started or did not finish.
-    package var failureReport: IndexReport { IndexReport(order: order, index: nil) }
+    package var failureReport: IndexBuildResult { IndexBuildResult(order: order, index: nil) }
 }
 
 /// The result of an `IndexTask`. `index` is nil if the task could not be run, was cancelled, ran
 /// out of memory or found corruption.
-package struct IndexReport: Sendable {
+package struct IndexBuildResult: Sendable {
     package let order: SegmentIndexingJob
     package let index: SearchIndex?
     /// The serial number of the segment, if it is corrupt on disk.

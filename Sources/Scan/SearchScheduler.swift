@@ -34,7 +34,7 @@ package struct SearchScheduler {
         /// The state of the running scan, or nil until the scan starts.
         var search: SnapshotSearch?
         /// The first batch, which every subscriber receives. Nil until it is ready.
-        var firstReport: SearchReport?
+        var firstReport: SearchResultBatch?
         var workTime = Duration.zero
         /// The ID of an identical scan of an older snapshot that must produce its first hits before
         /// this one starts.
@@ -120,9 +120,9 @@ package struct SearchScheduler {
 
     /// Cancels a search. The report accounts for the wasted work, unless other searches still share
     /// the scan.
-    package mutating func cancel(_ id: UInt64) -> SearchReport? {
+    package mutating func cancel(_ id: UInt64) -> SearchResultBatch? {
         guard let subscriber = remove(id) else { return nil }
-        var report = SearchReport(id: id, state: .complete)
+        var report = SearchResultBatch(id: id, state: .complete)
         report.isCancelled = true
         report.isShared = subscriber.subscriber.isShared
         report.work =
@@ -154,7 +154,7 @@ package struct SearchScheduler {
     /// scan. Returns the reports to send.
     package mutating func advance(
         clock: () -> Instant, isCancelled: (UInt64) -> Bool = { _ in false }
-    ) -> [SearchReport] {
+    ) -> [SearchResultBatch] {
         guard
             let index = order.firstIndex(where: { subscribers[$0].map { $0.credit > 0 } ?? false }),
             let subscriber = subscribers[order[index]]
@@ -171,14 +171,14 @@ package struct SearchScheduler {
 
     /// Returns empty progress reports for searches that have waited a time slice for their turn,
     /// because the coordinator treats silence as a failure.
-    private mutating func heartbeats(now: Instant) -> [SearchReport] {
+    private mutating func heartbeats(now: Instant) -> [SearchResultBatch] {
         order.filter { id in
             subscribers[id].map { $0.credit > 0 && $0.lastReportTime + Self.timeSlice <= now }
                 ?? false
         }.map { id in
             spendCredit(id)
             subscribers[id]?.lastReportTime = now
-            return SearchReport(id: id, state: .inProgress)
+            return SearchResultBatch(id: id, state: .inProgress)
         }
     }
 }
@@ -187,7 +187,7 @@ extension SearchScheduler {
     private mutating func serve(
         _ id: UInt64, _ subscriber: Subscriber, _ clock: () -> Instant,
         _ isCancelled: (UInt64) -> Bool
-    ) -> [SearchReport] {
+    ) -> [SearchResultBatch] {
         if subscriber.deadline <= clock() { return [finish(id, .timedOut)] }
         if subscriber.search != nil { return [resume(id, clock, isCancelled)] }
         if let front = scans[subscriber.scan]?.predecessor, let scan = scans[front],
@@ -200,7 +200,7 @@ extension SearchScheduler {
     }
 
     /// Returns the report for a search that was cancelled while it was running.
-    private mutating func cancelledReport(_ report: SearchReport) -> SearchReport {
+    private mutating func cancelledReport(_ report: SearchResultBatch) -> SearchResultBatch {
         if let report = cancel(report.id) { return report }
         var report = report
         (report.hits, report.isCancelled) = ([], true)
@@ -210,7 +210,7 @@ extension SearchScheduler {
     /// Runs a shared scan for one time slice.
     private mutating func runSlice(
         on scanID: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
-    ) -> [SearchReport] {
+    ) -> [SearchResultBatch] {
         guard let scan = scans[scanID] else { return [] }
         var search: SnapshotSearch
         do throws(PatternError) {
@@ -244,10 +244,10 @@ extension SearchScheduler {
 
     /// Returns an empty progress report for each search that shares the scan and has flow control
     /// credit for another batch.
-    private mutating func progressReports(_ scanID: UInt64) -> [SearchReport] {
+    private mutating func progressReports(_ scanID: UInt64) -> [SearchResultBatch] {
         (scans[scanID].map(waiting) ?? []).map {
             spendCredit($0)
-            return SearchReport(id: $0, state: .inProgress)
+            return SearchResultBatch(id: $0, state: .inProgress)
         }
     }
 
@@ -257,7 +257,7 @@ extension SearchScheduler {
 
     /// Gives a search its own copy of the scan that it shared with identical searches, and delivers
     /// the first batch of hits.
-    private mutating func fork(_ id: UInt64) -> [SearchReport] {
+    private mutating func fork(_ id: UInt64) -> [SearchResultBatch] {
         guard let subscriber = subscribers[id], let scan = scans[subscriber.scan],
             let firstReport = scan.firstReport,
             let search = scan.search
@@ -269,7 +269,7 @@ extension SearchScheduler {
 
     private mutating func resume(
         _ id: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
-    ) -> SearchReport {
+    ) -> SearchResultBatch {
         var search = subscribers[id]!.search.take()!
         let deadline = subscribers[id]!.deadline
         let start = clock()
@@ -281,7 +281,7 @@ extension SearchScheduler {
         return deliver(report, to: id)
     }
 
-    private mutating func deliver(_ report: SearchReport, to id: UInt64) -> SearchReport {
+    private mutating func deliver(_ report: SearchResultBatch, to id: UInt64) -> SearchResultBatch {
         guard let subscriber = subscribers[id] else { return report }
         var report = report
         report.id = id
@@ -294,8 +294,8 @@ extension SearchScheduler {
     }
 
     /// Ends a search that may still share a scan, and returns its final report.
-    private mutating func finish(_ id: UInt64, _ state: SearchState) -> SearchReport {
-        var report = SearchReport(id: id, state: state)
+    private mutating func finish(_ id: UInt64, _ state: SearchState) -> SearchResultBatch {
+        var report = SearchResultBatch(id: id, state: state)
         if let subscriber = subscribers[id] {
             report.work =
                 (subscriber.search ?? scans[subscriber.scan]?.search)?.work ?? SearchStats()

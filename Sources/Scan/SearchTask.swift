@@ -78,7 +78,7 @@ package enum SearchState: UInt8, Sendable {
 }
 
 /// One batch of a search's hits, in key order, with the search's status.
-package struct SearchReport: Sendable {
+package struct SearchResultBatch: Sendable {
     package var id: UInt64
     package var hits: [DocumentHit]
     package var state: SearchState
@@ -93,9 +93,10 @@ package struct SearchReport: Sendable {
     package var isCancelled = false
 
     /// Returns the report for a search that this node cannot run.
-    package static func rejection(_ id: UInt64, _ state: SearchState = .overloaded) -> SearchReport
+    package static func rejection(_ id: UInt64, _ state: SearchState = .overloaded)
+        -> SearchResultBatch
     {
-        SearchReport(id: id, state: state)
+        SearchResultBatch(id: id, state: state)
     }
 
     package init(id: UInt64, hits: [DocumentHit] = [], state: SearchState) {

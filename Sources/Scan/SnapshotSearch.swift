@@ -37,7 +37,9 @@ package struct SnapshotSearch {
     /// Returns the next batch, which may be empty. `shouldStop` ends the search early.
     /// `shouldYield` ends only this batch, so that the requester learns that the search is still
     /// running.
-    package mutating func report(shouldStop: () -> Bool, shouldYield: () -> Bool) -> SearchReport {
+    package mutating func report(shouldStop: () -> Bool, shouldYield: () -> Bool)
+        -> SearchResultBatch
+    {
         // Pass `shouldStop` to the matcher too, because searching a single document may outlast the
         // deadline.
         withoutActuallyEscaping(shouldStop) { shouldStop in
@@ -48,7 +50,7 @@ package struct SnapshotSearch {
                 return report
             }
             // Reject the search, so that the coordinator retries it on another owner.
-            var rejection = SearchReport.rejection(task.id, .unavailable)
+            var rejection = SearchResultBatch.rejection(task.id, .unavailable)
             rejection.corruptSegment = corruptSegment
             return rejection
         }
@@ -56,7 +58,7 @@ package struct SnapshotSearch {
 
     private mutating func nextReport(
         shouldStop: () -> Bool, shouldYield: () -> Bool
-    ) -> SearchReport {
+    ) -> SearchResultBatch {
         // There is nothing to search if this node rejected every requested partition.
         if task.partitions.isEmpty { return finalReport(.complete) }
         if !isPrepared, !prepare(shouldStop: shouldStop), isInterrupted {
@@ -77,13 +79,13 @@ package struct SnapshotSearch {
             if nextSegment == regions.count {
                 scanner.sort { _ = shouldStop() }
             } else if shouldYield() {
-                return SearchReport(id: task.id, state: .inProgress)
+                return SearchResultBatch(id: task.id, state: .inProgress)
             }
         }
         return nextBatchOfFound(shouldStop: shouldStop)
     }
 
-    private mutating func nextBatchOfFound(shouldStop: () -> Bool) -> SearchReport {
+    private mutating func nextBatchOfFound(shouldStop: () -> Bool) -> SearchResultBatch {
         var batch = Batch(maxHits: task.maxBatchDocuments)
         while nextDocument < scanner.found.count, !limitReached, !batch.isFull {
             if shouldStop() { return finalReport(.timedOut, batch.hits) }
@@ -96,7 +98,7 @@ package struct SnapshotSearch {
         if nextDocument >= scanner.found.count || limitReached {
             return finalReport(finalState, batch.hits)
         }
-        return SearchReport(id: task.id, hits: batch.hits, state: .inProgress)
+        return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 
     /// Whether an early end of the scan makes its results unusable. A scan that only exhausted its
@@ -140,8 +142,9 @@ package struct SnapshotSearch {
         return (task.query.output == .lines ? matchingLines : documents) > limit
     }
 
-    private func finalReport(_ state: SearchState, _ hits: [DocumentHit] = []) -> SearchReport {
-        var report = SearchReport(id: task.id, hits: hits, state: state)
+    private func finalReport(_ state: SearchState, _ hits: [DocumentHit] = []) -> SearchResultBatch
+    {
+        var report = SearchResultBatch(id: task.id, hits: hits, state: state)
         report.work = scanner.work
         return report
     }
@@ -205,7 +208,7 @@ extension SnapshotSearch {
     /// Returns the next batch of a key-order iteration. Returns nil when the search falls back to a
     /// scan, which resumes after the last visited key.
     private mutating func nextBatchInKeyOrder(shouldStop: () -> Bool, shouldYield: () -> Bool)
-        -> SearchReport?
+        -> SearchResultBatch?
     {
         guard var iterator else { return nil }
         var batch = Batch(maxHits: task.maxBatchDocuments)
@@ -233,12 +236,12 @@ extension SnapshotSearch {
         }
         guard iterator.visitedBytes > maxIteratedBytes else {
             self.iterator = iterator
-            return SearchReport(id: task.id, hits: batch.hits, state: .inProgress)
+            return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
         }
         self.iterator = nil
         scanner.restart(after: iterator.lastKey)
         return batch.hits.isEmpty
-            ? nil : SearchReport(id: task.id, hits: batch.hits, state: .inProgress)
+            ? nil : SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 }
 

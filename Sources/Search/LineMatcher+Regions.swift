@@ -44,7 +44,7 @@ extension LineMatcher {
         guard query.output == .lineCounts || query.output == .keys, jsonFilter == nil else {
             return false
         }
-        return unsafe query.binary == .text || BinaryCutoff.firstNUL(in: document) == nil
+        return unsafe query.binary == .text || BinaryDetectionCutoff.firstNUL(in: document) == nil
     }
 }
 

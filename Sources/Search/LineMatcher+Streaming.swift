@@ -125,7 +125,7 @@ private struct PendingHits {
 
 /// Scans for a NUL byte far enough ahead of the search that emitted hits never have to be
 /// retracted. This is needed because the search of a binary document ends at the last complete line
-/// before the read that contains the NUL (see `BinaryCutoff`).
+/// before the read that contains the NUL (see `BinaryDetectionCutoff`).
 private struct NULLookahead {
     private static let step = 64 << 10
 

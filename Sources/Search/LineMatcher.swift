@@ -75,7 +75,7 @@ package struct LineMatcher: Sendable {
     private mutating func hasMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let isHit = unsafe hasHit(bytes) != (query.output == .keysWithoutMatch)
         if query.binary == .text || (query.binary == .skip && !isHit) { return isHit }
-        guard unsafe BinaryCutoff.firstNUL(in: bytes) != nil else { return isHit }
+        guard unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil else { return isHit }
         return unsafe search(bytes, key: Key([]), version: .zero) != nil
     }
 
@@ -146,14 +146,14 @@ package struct LineMatcher: Sendable {
 
 extension LineMatcher {
     /// Searches a document only as far as ripgrep would before it detects the first NUL byte (see
-    /// `BinaryCutoff`). Lines found until then are reported with the NUL's offset. Count and key
-    /// outputs omit such a document, because a partial count would be wrong.
+    /// `BinaryDetectionCutoff`). Lines found until then are reported with the NUL's offset. Count
+    /// and key outputs omit such a document, because a partial count would be wrong.
     private mutating func findUpToNUL(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
         // Most documents do not match, so check that before scanning for a NUL byte.
         if query.output != .keysWithoutMatch, unsafe !hasHit(bytes) { return }
-        guard let offset = unsafe BinaryCutoff.firstNUL(in: bytes) else {
+        guard let offset = unsafe BinaryDetectionCutoff.firstNUL(in: bytes) else {
             _ = unsafe find(in: bytes, &hit)
             return
         }
@@ -169,7 +169,7 @@ extension LineMatcher {
     private mutating func findAroundNUL(
         in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
     ) {
-        guard let offset = unsafe BinaryCutoff.firstNUL(in: bytes) else {
+        guard let offset = unsafe BinaryDetectionCutoff.firstNUL(in: bytes) else {
             _ = unsafe find(in: bytes, &hit)
             return
         }
@@ -194,13 +194,13 @@ extension LineMatcher {
     /// printed.
     mutating func cutoff(
         of offset: Int, in bytes: UnsafeRawBufferPointer
-    ) -> BinaryCutoff {
+    ) -> BinaryDetectionCutoff {
         let context = query.output == .lines ? max(query.contextBefore, query.contextAfter) : 0
-        guard context > 0 else { return unsafe BinaryCutoff(of: offset, in: bytes) }
+        guard context > 0 else { return unsafe BinaryDetectionCutoff(of: offset, in: bytes) }
         var collector = LineCollector(query)
         unsafe collector.collect(
             UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
-        return unsafe BinaryCutoff(
+        return unsafe BinaryDetectionCutoff(
             of: offset, in: bytes, context: context,
             visited: collector.lines.map { $0.offset + $0.text.count + 1 })
     }

@@ -55,9 +55,9 @@ public final class GrepvineServer: @unchecked Sendable {
     let datagrams: DatagramSocket
     let wakeup: Wakeup
     let commands: Mailbox<Command>
-    let searchReports: Mailbox<SearchReport>
+    let searchReports: Mailbox<SearchResultBatch>
     let searchThread: SearchThread
-    let indexReports: Mailbox<IndexReport>
+    let indexReports: Mailbox<IndexBuildResult>
     let indexThread: IndexThread
     let prefaultThread: PrefaultThread
     let stateFile: StateFile?
@@ -132,7 +132,7 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var nextLinkDeadline = Instant.distantFuture
     /// The deadline for graceful shutdown; nil until shutdown begins.
     @exclusivity(unchecked) var stopDeadline: Instant?
-    @exclusivity(unchecked) var now: EventTime
+    @exclusivity(unchecked) var now: MonotonicAndWallTime
     /// The fatal error that stopped the event loop, if any.
     package internal(set) var failure: String?
     let lifecycle = ServerLifecycle()
@@ -248,8 +248,8 @@ public final class GrepvineServer: @unchecked Sendable {
     /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
     /// ID is derived from the cluster and node names.
     private static func loadState(
-        _ file: StateFile?, _ configuration: NodeConfiguration, now: EventTime
-    ) throws(DataDirectoryError) -> PersistentState {
+        _ file: StateFile?, _ configuration: NodeConfiguration, now: MonotonicAndWallTime
+    ) throws(DataDirectoryError) -> PersistedNodeState {
         let started = UInt64(max(1, now.wall.milliseconds))
         let persisted = try file?.read()
         if let file, let cluster = persisted?.topology?.cluster, cluster != configuration.cluster {
@@ -260,7 +260,7 @@ public final class GrepvineServer: @unchecked Sendable {
         }
         var state =
             persisted?.topology == nil
-            ? PersistentState(
+            ? PersistedNodeState(
                 id: .derived(cluster: configuration.cluster, name: configuration.name),
                 bootEpoch: 0) : persisted!
         state.bootEpoch = max((persisted?.bootEpoch ?? 0) + 1, started)
@@ -385,10 +385,10 @@ public final class GrepvineServer: @unchecked Sendable {
             case .seedsChecked(let findings): node.handle(.seedsDiagnosed(findings), at: now)
             }
         }
-        var found: [SearchReport] = []
+        var found: [SearchResultBatch] = []
         searchReports.drain(into: &found)
         for report in found { node.handle(.searched(report), at: now) }
-        var built: [IndexReport] = []
+        var built: [IndexBuildResult] = []
         indexReports.drain(into: &built)
         for report in built { node.handle(.indexed(report), at: now) }
         handleColdReadsDone()

@@ -77,8 +77,9 @@ package struct LogWriter: Sendable {
     private func emit(_ event: LogEvent, at time: WallTime) {
         var line =
             switch format {
-            case .text: LogLine.text(event, node: node, at: time)
-            case .json: LogLine.json(event, node: node, at: time, limit: Self.maxLineLength - 1)
+            case .text: LogLineFormatter.text(event, node: node, at: time)
+            case .json:
+                LogLineFormatter.json(event, node: node, at: time, limit: Self.maxLineLength - 1)
             }
         if line.count >= Self.maxLineLength {
             line.removeLast(line.count - Self.maxLineLength + 1)

@@ -28,6 +28,6 @@ public struct NodeLogEvent: Sendable, CustomStringConvertible {
         name = event.name
         fields = event.fields.map { ($0.name, $0.value.plain) }
         description = String(
-            decoding: LogLine.text(event, node: node, at: time), as: UTF8.self)
+            decoding: LogLineFormatter.text(event, node: node, at: time), as: UTF8.self)
     }
 }

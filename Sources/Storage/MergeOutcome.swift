@@ -14,7 +14,7 @@ package enum MergeOutcome: Hashable, Sendable {
     case superseded(Version)
     /// The record was rejected, because versions of the key up to this timestamp may have been
     /// evicted and must not return (rule E1).
-    case evicted(HybridClock)
+    case evicted(HybridTimestamp)
     /// The store is out of memory or disk space; nothing was written.
     case overloaded
 }

@@ -21,11 +21,12 @@ struct PartitionCounters {
 
     private static let largeRecordThreshold = 4 << 10
 
-    mutating func add(_ isTombstone: Bool, _ expiry: Int64, _ clock: HybridClock, _ size: Int) {
+    mutating func add(_ isTombstone: Bool, _ expiry: Int64, _ clock: HybridTimestamp, _ size: Int) {
         if isTombstone {
             tombstones += 1
             tombstoneBytes += size
-            earliestPurge = min(earliestPurge, HybridClock.minPurgeHorizon(clock, expiry).rawValue)
+            earliestPurge = min(
+                earliestPurge, HybridTimestamp.minPurgeHorizon(clock, expiry).rawValue)
         } else {
             values += 1
             if size > Self.largeRecordThreshold { largeValues += 1 }

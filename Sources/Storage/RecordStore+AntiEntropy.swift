@@ -4,7 +4,7 @@ package import GrepvineDistCore
 /// the current comparison; its timestamp; and the key hash that locates it.
 package struct AntiEntropyEntry: Hashable, Sendable {
     package let name: UInt64
-    package let clock: HybridClock
+    package let clock: HybridTimestamp
     package let hash: KeyHash
 }
 
@@ -20,7 +20,7 @@ extension RecordStore {
     /// Appends an entry for each record of a partition with a timestamp up to `limit`, and returns
     /// the digest of those records.
     package func entries(
-        of partition: Partition, upTo limit: HybridClock, salt: UInt64,
+        of partition: Partition, upTo limit: HybridTimestamp, salt: UInt64,
         into entries: inout [AntiEntropyEntry]
     ) -> PartitionDigest {
         var digest = PartitionDigest.empty
@@ -69,7 +69,7 @@ extension KeyIndex {
     ///
     /// - Parameter bases: If given, records are prefetched for a visitor that reads them.
     func forEachSlot(
-        in partition: Partition, prefetchingFrom bases: SegmentBases? = nil,
+        in partition: Partition, prefetchingFrom bases: SegmentBaseAddresses? = nil,
         _ visit: (UnsafeMutablePointer<UInt64>) -> Void
     ) {
         let first = UInt64(partition.number) << 54

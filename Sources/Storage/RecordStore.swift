@@ -19,7 +19,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var compactor = Compactor()
     var expiryScan = ExpiryScan()
     var evictor: Evictor
-    var versionHistory = VersionHistory()
+    var versionHistory = SupersededVersions()
     /// The keys of the chunks (separately stored sections of large collections) written since the
     /// last `takeNewChunks`. May contain duplicates.
     var newChunks: [Key] = []
@@ -93,7 +93,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
     /// Each page is returned once.
-    package mutating func takeUpcomingPage() -> UpcomingHugePage? { segments.upcoming.take() }
+    package mutating func takeUpcomingPage() -> HugePageToPrefault? { segments.upcoming.take() }
 
     /// The number of stored chunks: sections of large collections, each under its own internal key.
     package var chunks: Int { totals.chunks }

@@ -77,15 +77,16 @@ struct MembershipCommand: Sendable {
         case .lifeguard: await lifeguard()
         case .partition:
             return await runHealingExperiment { [seconds, nodes] in
-                HealingExperiment.partition(nodes: nodes[0], lasting: .seconds(seconds), seed: $0)
+                MembershipConvergenceExperiment.partition(
+                    nodes: nodes[0], lasting: .seconds(seconds), seed: $0)
             }
         case .restart:
             return await runHealingExperiment { [nodes] in
-                HealingExperiment.massRestart(nodes: nodes[0], seed: $0)
+                MembershipConvergenceExperiment.massRestart(nodes: nodes[0], seed: $0)
             }
         case .apart:
             return await runHealingExperiment { [nodes] in
-                HealingExperiment.bootedApart(nodes: nodes[0], seed: $0)
+                MembershipConvergenceExperiment.bootedApart(nodes: nodes[0], seed: $0)
             }
         }
         return 0
@@ -123,7 +124,7 @@ struct MembershipCommand: Sendable {
     {
         let times = await concurrently(Array(seeds)) { ($0, run($0)) }
         let failed = times.filter { $0.1 == nil }.map(\.0).sorted()
-        print(HealingExperiment.summary(times.compactMap(\.1), failed: failed))
+        print(MembershipConvergenceExperiment.summary(times.compactMap(\.1), failed: failed))
         return failed.isEmpty ? 0 : 1
     }
 

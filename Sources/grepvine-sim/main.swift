@@ -15,7 +15,7 @@ do throws(UsageError) {
     }
     let arguments = try Arguments(CommandLine.arguments.dropFirst())
     if arguments.isHelp { exit(Arguments.printHelp()) }
-    var runner = SeedRunner(arguments)
+    var runner = SimulationRunner(arguments)
     exit(await runner.run())
 } catch {
     StandardError.write("grepvine-sim: \(error.text)\n\(Arguments.usage)\n")

@@ -82,7 +82,7 @@ struct ChunkedCollectionTests {
     }
 
     private func send(
-        _ read: CollectionRead, on key: Key, _ client: Client
+        _ read: CollectionPageRequest, on key: Key, _ client: Client
     ) async throws -> CommandReply {
         try await run(read.command, on: key, client)
     }
@@ -91,7 +91,7 @@ struct ChunkedCollectionTests {
     func pinnedChunks() async throws {
         try await withNode { client in
             try await fill("k", with: "rpush", client)
-            let first = CollectionRead(root: nil, cursor: 0, maxBytes: 2048)
+            let first = CollectionPageRequest(root: nil, cursor: 0, maxBytes: 2048)
             let page = try #require(CollectionPage(try await send(first, on: "k", client)))
             try #require(page.next != nil)
             try await run(AtomicCommand("ltrim", "0", "299"), on: "k", client)
@@ -112,8 +112,9 @@ struct ChunkedCollectionTests {
             try await client.set("k#forged", chunk.value)
             fields[1] = Array("forged".utf8)[...]
             lines[1] = Array(fields.joined(separator: [9]))[...]
-            let forged = CollectionRead.Root(root.contentType, Array(lines.joined(separator: [10])))
-            let read = CollectionRead(root: forged, cursor: 0, maxBytes: 4096)
+            let forged = CollectionPageRequest.Root(
+                root.contentType, Array(lines.joined(separator: [10])))
+            let read = CollectionPageRequest(root: forged, cursor: 0, maxBytes: 4096)
             #expect(try await send(read, on: "k", client) == CollectionPage.staleRoot)
         }
     }

@@ -62,7 +62,7 @@ struct FakeCluster {
         }
     }
 
-    static let version = Version(clock: HybridClock(rawValue: 77), origin: 7)
+    static let version = Version(clock: HybridTimestamp(rawValue: 77), origin: 7)
     static let receipt = WriteReceipt(version: version, acks: 1, owners: 1)
 
     static func entry(_ text: String) -> Entry {

@@ -253,7 +253,7 @@ final class FakeNode: @unchecked Sendable {
         _ token: UInt64
     ) {
         let kind = FrameKind(rawValue: header.kind)
-        var reader = BatchReader(body)
+        var reader = BatchFrameReader(body)
         var items: [(UInt64, OwnerFrame.Body)] = []
         while kind == .writeBatch, let (id, record) = reader.nextRecord() {
             items.append((id, .write(record)))
@@ -324,7 +324,7 @@ final class FakeNode: @unchecked Sendable {
         _ kind: FrameKind, _ id: UInt64, _ body: [UInt8], on connection: Connection,
         epoch: UInt64 = 0
     ) {
-        let time = lock.withLock { clockOffset }.map { HybridClock(SystemClock.wall() + $0) }
+        let time = lock.withLock { clockOffset }.map { HybridTimestamp(SystemClock.wall() + $0) }
         let header = FrameHeader(
             kind: kind.rawValue, requestID: id, epoch: epoch, clock: time?.rawValue ?? 0)
         send(raw: FrameEncoder.encode(header, body: body), on: connection)

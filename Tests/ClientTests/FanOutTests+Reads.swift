@@ -18,7 +18,8 @@ extension FanOutTests {
     func purged() async throws {
         try await withOwners { client, cluster in
             for node in cluster.nodes {
-                node.onOwnerFrame { _ in .read(.absent(stablePoint: HybridClock(rawValue: 20))) }
+                node.onOwnerFrame { _ in .read(.absent(stablePoint: HybridTimestamp(rawValue: 20)))
+                }
             }
             ownersInOrder(cluster)[0].onOwnerFrame { _ in
                 var reply = Self.readReply(10, "deleted", withValue: true)

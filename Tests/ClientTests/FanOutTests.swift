@@ -8,7 +8,7 @@ struct FanOutTests {
     static let key = Key("grape")
 
     static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridClock(rawValue: clock), origin: 5)
+        Version(clock: HybridTimestamp(rawValue: clock), origin: 5)
     }
 
     static func readReply(_ clock: UInt64, _ value: String, withValue: Bool) -> ReplicaReadReply {
@@ -139,7 +139,7 @@ struct FanOutTests {
             while sizes().max() ?? 0 < 2 {
                 _ = try await client.get(keys, consistency: .quorum)
             }
-            #expect(sizes().max() ?? 0 <= ClientBatch.maxItems)
+            #expect(sizes().max() ?? 0 <= ClientRequestBatcher.maxItems)
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 @Suite("Session version tracking (R4)")
 struct SessionVersionsTests {
     private static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridClock(rawValue: clock), origin: 1)
+        Version(clock: HybridTimestamp(rawValue: clock), origin: 1)
     }
 
     @Test("a session keeps the newest version of a key in any order of arrival")

@@ -70,7 +70,9 @@ struct ArgumentParsingTests {
         #expect(parser.arguments == [RawArgument(Self.latin1)])
         #expect(parser.values.rawValue("prefix")?.bytes == Self.latin1)
         #expect(parser.values.rawValue("strip")?.bytes == Self.latin1)
-        #expect(try ValueSource.bytes(RawArgument(Self.latin1), ToolRun.console()) == Self.latin1)
+        #expect(
+            try ValueArgumentReader.bytes(RawArgument(Self.latin1), ToolRun.console())
+                == Self.latin1)
     }
 
     @Test("invalid UTF-8 is rejected where text is required")

@@ -51,7 +51,7 @@ struct BenchTests {
     @Test("a batch encodes the commands that a Redis client would send")
     func batch() {
         var keys = KeySequence.each(of: 2)
-        let batch = CommandBatch(.set, capacity: 4, valueSize: 20)
+        let batch = BenchPipelineBuffer(.set, capacity: 4, valueSize: 20)
         let text = String(decoding: batch.fill(2, from: &keys), as: UTF8.self)
         let first = "\(BenchKey.key(0))"
         let second = "\(BenchKey.key(1))"
@@ -62,7 +62,7 @@ struct BenchTests {
                 }.joined())
         #expect(String(decoding: batch.key(of: 1), as: UTF8.self) == second)
         var one = KeySequence.each(of: 1)
-        let reads = CommandBatch(.get, capacity: 1, valueSize: 20)
+        let reads = BenchPipelineBuffer(.get, capacity: 1, valueSize: 20)
         let get = String(decoding: reads.fill(1, from: &one), as: UTF8.self)
         #expect(get == "*2\r\n$3\r\nGET\r\n$16\r\n\(first)\r\n")
         withExtendedLifetime((batch, reads)) {}
@@ -78,9 +78,9 @@ struct BenchTests {
             ("$x\r\n", .malformed), ("\n", .malformed), ("x\r\n", .malformed),
             ("$99999999999999999999\r\n", .malformed), ("", .incomplete),
             ("+OK\r\n", .unexpected(5)),
-        ] as [(String, ReplyScanner.Reply)])
-    func replies(text: String, expected: ReplyScanner.Reply) {
-        let scanner = ReplyScanner(.get, valueSize: 3)
+        ] as [(String, BenchReplyScanner.Reply)])
+    func replies(text: String, expected: BenchReplyScanner.Reply) {
+        let scanner = BenchReplyScanner(.get, valueSize: 3)
         let reply = Array(text.utf8).withUnsafeBytes { scanner.reply(in: $0) }
         #expect(reply == expected)
     }

@@ -14,9 +14,9 @@ struct CompletionTests {
     private static func completions(_ words: [String]) throws -> [String] {
         let folder = try TemporaryFolder()
         let script = folder.url.appending(path: "script")
-        let line = words.map(Completion.quoted).joined(separator: " ")
+        let line = words.map(ShellCompletion.quoted).joined(separator: " ")
         let call = """
-            \(Completion.bash)
+            \(ShellCompletion.bash)
             COMP_WORDS=(\(line)); COMP_CWORD=\(words.count - 1); _grepvine
             printf '%s\\n' "${COMPREPLY[@]}"
             """

@@ -38,9 +38,9 @@ struct LoadTests {
 
     @Test("a key is the path, stripped and prefixed, and never empty")
     func naming() {
-        let plain = DocumentNaming(prefix: "", strip: "")
+        let plain = PathToKeyMapping(prefix: "", strip: "")
         #expect(plain.key(for: Array("./a/b".utf8)) == "./a/b")
-        let both = DocumentNaming(prefix: "docs:", strip: "/usr/share/")
+        let both = PathToKeyMapping(prefix: "docs:", strip: "/usr/share/")
         #expect(both.key(for: Array("/usr/share/doc/x".utf8)) == "docs:doc/x")
         #expect(both.key(for: Array("/etc/x".utf8)) == "docs:/etc/x")
         #expect(both.key(for: Array("/usr/share/".utf8)) == nil)
@@ -76,9 +76,9 @@ struct LoadTests {
 
     @Test("documents in flight are limited by count and bytes, but one is always allowed")
     func window() {
-        let sizes = [LoadWindow.maxBytes * 2, 5 << 20, 3 << 20, 1, 1, 1]
+        let sizes = [InFlightFileLimiter.maxBytes * 2, 5 << 20, 3 << 20, 1, 1, 1]
         let files = sizes.map { DocumentFile(path: [], size: $0) }
-        var window = LoadWindow(files, limit: 3)
+        var window = InFlightFileLimiter(files, limit: 3)
         func take() -> [Int] {
             var taken: [Int] = []
             while let file = window.next() { taken.append(file.size) }

@@ -98,7 +98,7 @@ struct OutputFormatTests {
 
     @Test("--at-least takes KEY=VERSION and is rejected with --files (G4)")
     func atLeastFlag() async throws {
-        let version = Version(clock: HybridClock(rawValue: 7), origin: 1)
+        let version = Version(clock: HybridTimestamp(rawValue: 7), origin: 1)
         func query(_ texts: [String]) throws -> GrepQuery {
             let argv = ["needle"] + texts.map { "--at-least=\($0)" }
             let (values, arguments) = try ToolRun.values("grep", argv)

@@ -246,10 +246,10 @@ struct SettingTests {
     @Test("suggestions match a small typo or a prefix, but not an unrelated word")
     func suggestions() {
         let names = ["replicas", "read-consistency", "port"]
-        #expect(Suggestion.nearest(to: "repilcas", among: names) == "replicas")
-        #expect(Suggestion.nearest(to: "prot", among: names) == "port")
-        #expect(Suggestion.nearest(to: "read", among: names) == "read-consistency")
-        #expect(Suggestion.nearest(to: "elephant", among: names) == nil)
-        #expect(Suggestion.editDistance(Array("ca".utf8), Array("abc".utf8)) == 3)
+        #expect(SpellingSuggestion.nearest(to: "repilcas", among: names) == "replicas")
+        #expect(SpellingSuggestion.nearest(to: "prot", among: names) == "port")
+        #expect(SpellingSuggestion.nearest(to: "read", among: names) == "read-consistency")
+        #expect(SpellingSuggestion.nearest(to: "elephant", among: names) == nil)
+        #expect(SpellingSuggestion.editDistance(Array("ca".utf8), Array("abc".utf8)) == 3)
     }
 }

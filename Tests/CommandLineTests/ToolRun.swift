@@ -30,7 +30,8 @@ struct ToolRun {
         files: [String: String] = [:]
     ) -> Console {
         Console(
-            output: Output(isTerminal: isTerminal), errors: Output(isTerminal: isTerminal),
+            output: BufferedOutput(isTerminal: isTerminal),
+            errors: BufferedOutput(isTerminal: isTerminal),
             variables: variables.mapValues { RawArgument($0) }, hostName: "box",
             readFile: { path throws(CommandError) in
                 guard let text = path.text.flatMap({ files[$0] }) else {

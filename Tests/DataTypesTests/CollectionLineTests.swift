@@ -100,12 +100,12 @@ struct CollectionLineTests {
     func binarySearch() {
         for count in 0..<20 {
             let elements = (0..<count).map { CollectionElement([97], Array(String($0 * 2).utf8)) }
-            let text = CollectionText.encode(elements)
+            let text = CollectionTextCodec.encode(elements)
             for score in -1...count * 2 {
-                let start = CollectionText.firstLine(in: text) {
-                    ScoredMember(CollectionText.element($0)).score < Double(score)
+                let start = CollectionTextCodec.firstLine(in: text) {
+                    ScoredMember(CollectionTextCodec.element($0)).score < Double(score)
                 }
-                let rest = CollectionText.decode(Array(text[start...]))
+                let rest = CollectionTextCodec.decode(Array(text[start...]))
                 #expect(rest == elements.filter { ScoredMember($0).score >= Double(score) })
             }
         }
@@ -123,7 +123,7 @@ struct CollectionLineTests {
                 type == .set ? nil : [48 + UInt8(number / 100)])
         }
         var (edited, parsed) = (StoredValue?.none, StoredValue?.none)
-        edited = StoredValue(CollectionText.encode(elements), type)
+        edited = StoredValue(CollectionTextCodec.encode(elements), type)
         parsed = edited
         edited?.prepare(forCommands: 400)
         parsed?.parse()
@@ -141,7 +141,7 @@ struct CollectionLineTests {
 
     @Test("hash commands treat an expired field as absent in an unparsed value")
     func expiringFields() {
-        let text = CollectionText.encode([
+        let text = CollectionTextCodec.encode([
             CollectionElement([97], [1], expiry: WallTime(milliseconds: 999)),
             CollectionElement([98], [2], expiry: WallTime(milliseconds: 1001)),
             CollectionElement([99], [3]),
@@ -161,12 +161,12 @@ struct CollectionLineTests {
             let elements = (0..<count).map {
                 CollectionElement(Array(repeating: 120, count: $0 % 11))
             }
-            let text = CollectionText.encode(elements)
-            #expect(CollectionText.count(text) == count)
-            let end = CollectionText.end(ofFirst: min(3, count), in: text)
-            #expect(CollectionText.decode(Array(text[..<end])) == Array(elements.prefix(3)))
-            let start = CollectionText.start(ofLast: min(3, count), in: text)
-            #expect(CollectionText.decode(Array(text[start...])) == Array(elements.suffix(3)))
+            let text = CollectionTextCodec.encode(elements)
+            #expect(CollectionTextCodec.count(text) == count)
+            let end = CollectionTextCodec.end(ofFirst: min(3, count), in: text)
+            #expect(CollectionTextCodec.decode(Array(text[..<end])) == Array(elements.prefix(3)))
+            let start = CollectionTextCodec.start(ofLast: min(3, count), in: text)
+            #expect(CollectionTextCodec.decode(Array(text[start...])) == Array(elements.suffix(3)))
         }
     }
 }

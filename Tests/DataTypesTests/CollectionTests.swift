@@ -187,16 +187,16 @@ struct CollectionTests {
             CollectionElement([97]),
             CollectionElement([98], [99], expiry: Self.now),
         ]
-        let text = CollectionText.encode(elements)
+        let text = CollectionTextCodec.encode(elements)
         #expect(text.count { $0 == 10 } == 4)
-        #expect(CollectionText.decode(text) == elements)
+        #expect(CollectionTextCodec.decode(text) == elements)
         var random = SeededGenerator(seed: 7)
         for _ in 0..<2_000 {
             let bytes = (0..<Int.random(in: 0..<40, using: &random)).map { _ in
                 [9, 10, 92, 97, 116, 48].randomElement(using: &random)! as UInt8
             }
-            let once = CollectionText.decode(bytes)
-            #expect(CollectionText.decode(CollectionText.encode(once)) == once)
+            let once = CollectionTextCodec.decode(bytes)
+            #expect(CollectionTextCodec.decode(CollectionTextCodec.encode(once)) == once)
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 struct CommitRecordTests {
     private static func record(_ key: Key, _ clock: UInt64) -> Record {
         Record(
-            key: key, version: Version(clock: HybridClock(rawValue: clock), origin: 3),
+            key: key, version: Version(clock: HybridTimestamp(rawValue: clock), origin: 3),
             kind: .value, expiry: WallTime(milliseconds: 7), contentType: .text,
             value: Array("value of \(key)".utf8))
     }
@@ -13,10 +13,10 @@ struct CommitRecordTests {
     private static let sample = CommitRecord(
         id: CommitRecord.ID(
             partition: Partition(number: 1023), index: .max,
-            ballot: Version(clock: HybridClock(rawValue: 9), origin: 3)),
+            ballot: Version(clock: HybridTimestamp(rawValue: 9), origin: 3)),
         records: [
             record("one", 9),
-            .tombstone("two", Version(clock: HybridClock(rawValue: 10), origin: 3)),
+            .tombstone("two", Version(clock: HybridTimestamp(rawValue: 10), origin: 3)),
         ])
 
     @Test("a commit record round-trips through its encoding")

@@ -84,7 +84,7 @@ struct CoordinatorPropertyTests {
                 let holders = replicas.held.count { $0.contains(write.version) }
                 #expect(level == .one || holders < Consistency.quorum.repliesNeeded(of: count))
                 let next = Version(
-                    clock: HybridClock(rawValue: above.clock.rawValue + 1), origin: 7)
+                    clock: HybridTimestamp(rawValue: above.clock.rawValue + 1), origin: 7)
                 write.startAttempt(version: next)
                 sent.insert(next)
                 replicas.deliver(next, using: &generator)

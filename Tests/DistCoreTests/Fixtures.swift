@@ -6,7 +6,7 @@ func node(_ number: Int) -> NodeID { NodeID(high: 7, low: UInt64(number)) }
 func nodes(_ count: Int) -> [NodeID] { (0..<count).map(node) }
 
 func version(_ clock: Int, _ origin: UInt64 = 2) -> Version {
-    Version(clock: HybridClock(rawValue: UInt64(clock)), origin: origin)
+    Version(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: origin)
 }
 
 func member(

@@ -4,7 +4,7 @@ import Testing
 @Suite("Partition digests")
 struct PartitionDigestTests {
     private static let records: [(Key, Version)] = (0..<64).map { index in
-        let clock = HybridClock(rawValue: UInt64(index % 7) << 16)
+        let clock = HybridTimestamp(rawValue: UInt64(index % 7) << 16)
         return (Key("key-\(index / 2)"), Version(clock: clock, origin: UInt64(index)))
     }
 
@@ -39,7 +39,7 @@ struct PartitionDigestTests {
     @Test("replacing a version equals removing the old one and adding the new one")
     func replacement() {
         let (key, old) = Self.records[3]
-        let new = Version(clock: HybridClock(rawValue: 99), origin: 5)
+        let new = Version(clock: HybridTimestamp(rawValue: 99), origin: 5)
         var replaced = Self.digest(Self.records)
         replaced.replace(key: key.bytes.span.bytes, old: old, new: new)
         var other = Self.records
@@ -50,7 +50,7 @@ struct PartitionDigestTests {
     @Test("flipping one bit of key, clock or origin changes both halves of the fingerprint")
     func sensitivity() {
         let key: [UInt8] = Array("a key of some length, beyond sixteen".utf8)
-        let version = Version(clock: HybridClock(rawValue: 0x1234_5678), origin: 42)
+        let version = Version(clock: HybridTimestamp(rawValue: 0x1234_5678), origin: 42)
         let base = PartitionDigest.fingerprint(key: key.span.bytes, version: version)
         func differs(_ other: (low: UInt64, high: UInt64)) -> Bool {
             other.low != base.low && other.high != base.high
@@ -62,7 +62,7 @@ struct PartitionDigestTests {
                 differs(PartitionDigest.fingerprint(key: changed.span.bytes, version: version)))
         }
         for bit in 0..<64 as Range<UInt64> {
-            let clock = HybridClock(rawValue: version.clock.rawValue ^ 1 << bit)
+            let clock = HybridTimestamp(rawValue: version.clock.rawValue ^ 1 << bit)
             let later = Version(clock: clock, origin: version.origin)
             let other = Version(clock: version.clock, origin: version.origin ^ 1 << bit)
             #expect(differs(PartitionDigest.fingerprint(key: key.span.bytes, version: later)))
@@ -72,7 +72,7 @@ struct PartitionDigestTests {
 
     @Test("a fingerprint is the same on every machine and in every release")
     func golden() {
-        let version = Version(clock: HybridClock(rawValue: 0x0102_0304_0506_0708), origin: 9)
+        let version = Version(clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9)
         let fingerprint = PartitionDigest.fingerprint(
             key: Array("grepvine".utf8).span.bytes, version: version)
         #expect(fingerprint.low == 0xea16_9d9f_1cd4_b49a)

@@ -7,8 +7,8 @@ struct VersionClockTests {
         WallTime(milliseconds: milliseconds)
     }
 
-    private static func clock(_ milliseconds: Int64, _ counter: UInt64 = 0) -> HybridClock {
-        HybridClock(rawValue: HybridClock(wall(milliseconds)).rawValue + counter)
+    private static func clock(_ milliseconds: Int64, _ counter: UInt64 = 0) -> HybridTimestamp {
+        HybridTimestamp(rawValue: HybridTimestamp(wall(milliseconds)).rawValue + counter)
     }
 
     @Test("versions increase even when the wall clock goes backwards (V1)")
@@ -18,7 +18,7 @@ struct VersionClockTests {
         for wall in [100, 100, 50, 0, -7, 101, 100, 5_000, 4_999] as [Int64] {
             let next = clock.next(at: Self.wall(wall))
             #expect(next > last)
-            #expect(next.clock >= HybridClock(Self.wall(wall)))
+            #expect(next.clock >= HybridTimestamp(Self.wall(wall)))
             #expect(next.origin == 4)
             last = next
         }
@@ -90,10 +90,10 @@ struct VersionClockTests {
 
     @Test("extreme wall times saturate, and the maximum timestamp is rejected")
     func farFuture() {
-        #expect(HybridClock(Self.wall(.max)).rawValue == UInt64.max << 16)
-        #expect(HybridClock(Self.wall(.min)).rawValue == 0)
+        #expect(HybridTimestamp(Self.wall(.max)).rawValue == UInt64.max << 16)
+        #expect(HybridTimestamp(Self.wall(.min)).rawValue == 0)
         var clock = VersionClock(origin: 2)
-        let isAccepted = clock.observe(HybridClock(rawValue: .max), at: Self.wall(1_000))
+        let isAccepted = clock.observe(HybridTimestamp(rawValue: .max), at: Self.wall(1_000))
         #expect(!isAccepted)
         let next = clock.next(at: Self.wall(1_000)).clock
         #expect(next == Self.clock(1_000))

@@ -55,8 +55,8 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
         WriteCase(
             name: "below the purge horizon on a quorum: retry above the horizon",
             replies: [
-                .belowHorizon(HybridClock(rawValue: 9), wasNeverHeld: true),
-                .belowHorizon(HybridClock(rawValue: 8), wasNeverHeld: true),
+                .belowHorizon(HybridTimestamp(rawValue: 9), wasNeverHeld: true),
+                .belowHorizon(HybridTimestamp(rawValue: 8), wasNeverHeld: true),
             ], outcome: .retry(version(9, .max))),
         WriteCase(
             name: "a quorum accepted and the last owner has a later version: satisfies ALL",
@@ -355,7 +355,7 @@ struct WriteCoordinatorTests {
 
         write = Self.write(.quorum, versionSource: .aboveQuorum)
         _ = write.receive(.superseded(version(90)), from: node(0), attempt: Self.writeVersion)
-        let horizon = HybridClock(rawValue: 9)
+        let horizon = HybridTimestamp(rawValue: 9)
         _ = write.receive(
             .belowHorizon(horizon, wasNeverHeld: false), from: node(1), attempt: Self.writeVersion)
         let retry = write.receive(

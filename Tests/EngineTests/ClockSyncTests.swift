@@ -16,7 +16,8 @@ struct ClockSyncTests {
         func skewAfterReply(to number: UInt64) -> Duration? {
             test.change {
                 $0.clockSync.onClockReply(
-                    early, to: number, timestamp: HybridClock(rawValue: 0), from: peer, &$0.context,
+                    early, to: number, timestamp: HybridTimestamp(rawValue: 0), from: peer,
+                    &$0.context,
                     &$0.replica)
                 return $0.context.time.skew(of: peer)
             }

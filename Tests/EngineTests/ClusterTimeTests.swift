@@ -16,7 +16,7 @@ struct ClusterTimeTests {
 
         init(own: Duration = .zero, others: [Duration]) {
             (self.own, self.others) = (own, others)
-            time = ClusterTime(at: EventTime(instant: instant, wall: Self.epoch + own))
+            time = ClusterTime(at: MonotonicAndWallTime(instant: instant, wall: Self.epoch + own))
             time.members = others.count + 1
         }
 
@@ -26,7 +26,8 @@ struct ClusterTimeTests {
 
         /// Returns the offset of the member's cluster time from true time.
         mutating func error() -> Duration {
-            time.corrected(EventTime(instant: instant, wall: trueTime + own)).wall - trueTime
+            time.corrected(MonotonicAndWallTime(instant: instant, wall: trueTime + own)).wall
+                - trueTime
         }
 
         /// Advances time by `seconds`, recording a clock reading from every peer each second.

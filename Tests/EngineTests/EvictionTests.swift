@@ -19,7 +19,7 @@ struct EvictionTests {
             .flatMap { Int($0.dropFirst("grepvine_\(name) ".count)) }
     }
 
-    private func limit(of key: Key) -> HybridClock? {
+    private func limit(of key: Key) -> HybridTimestamp? {
         key.bytes.withUnsafeBytes { test.node.store.evictionLimit(of: $0, Partition(of: key)) }
     }
 
@@ -33,7 +33,7 @@ struct EvictionTests {
     }
 
     private func version(_ milliseconds: Int64) -> Version {
-        Version(clock: HybridClock(TestNode.start + .milliseconds(milliseconds)), origin: 3)
+        Version(clock: HybridTimestamp(TestNode.start + .milliseconds(milliseconds)), origin: 3)
     }
 
     @Test("writes succeed at the memory limit; INFO, CONFIG and metrics report eviction (E1)")
@@ -129,7 +129,7 @@ struct EvictionTests {
         #expect(answer() == .absent(stablePoint: version(-5).clock))
     }
 
-    private func copy(_ record: Record) -> CopyMergeResult? {
+    private func copy(_ record: Record) -> RepairMergeResult? {
         record.encoded().withUnsafeBytes { bytes in
             test.node.withReplica {
                 $0.mergeCopies(

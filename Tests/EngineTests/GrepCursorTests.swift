@@ -40,7 +40,7 @@ struct GrepCursorTests {
             var query = Self.query
             query.limit = 3
             query.cursor = text
-            query.atLeast = [.init("k", Version(clock: HybridClock(rawValue: 9), origin: 1))]
+            query.atLeast = [.init("k", Version(clock: HybridTimestamp(rawValue: 9), origin: 1))]
             #expect(try GrepCursor(text, for: query, cluster: Self.cluster) == cursor)
         }
     }

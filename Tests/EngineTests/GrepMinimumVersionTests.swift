@@ -43,7 +43,7 @@ struct MinimumVersionCase: Sendable, CustomTestStringConvertible {
         ]
 
     static func version(_ seconds: Int64) -> Version {
-        Version(clock: HybridClock(TestNode.start + .seconds(seconds)), origin: 5)
+        Version(clock: HybridTimestamp(TestNode.start + .seconds(seconds)), origin: 5)
     }
 
     var record: Record? {

@@ -13,7 +13,7 @@ struct HintedHandoffTests {
         _ key: String, clock: UInt64 = 1, value: Int = 100, missedAt: Instant = .start
     ) -> Hint {
         let key = Key(key)
-        let version = Version(clock: HybridClock(rawValue: clock), origin: 5)
+        let version = Version(clock: HybridTimestamp(rawValue: clock), origin: 5)
         let record = Record(
             key: key, version: version, kind: .value, expiry: nil, contentType: .bytes,
             value: [UInt8](repeating: 7, count: value))

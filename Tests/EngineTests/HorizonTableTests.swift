@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineEngine
 import Testing
 
-private func clock(_ number: Int64) -> HybridClock {
-    HybridClock(WallTime(milliseconds: number))
+private func clock(_ number: Int64) -> HybridTimestamp {
+    HybridTimestamp(WallTime(milliseconds: number))
 }
 
 private func horizon(_ limit: Int64, _ stable: Int64) -> PurgeHorizon {

@@ -32,8 +32,8 @@ struct LocalReplicaTests {
         }
     }
 
-    private func clock(_ seconds: Int64) -> HybridClock {
-        HybridClock(TestNode.start + .seconds(seconds))
+    private func clock(_ seconds: Int64) -> HybridTimestamp {
+        HybridTimestamp(TestNode.start + .seconds(seconds))
     }
 
     private func write(at seconds: Int64) -> WriteCoordinator.Reply {

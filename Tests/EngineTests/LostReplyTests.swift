@@ -59,7 +59,7 @@ struct LostReplyTests {
     @Test("a duplicate version reply does not cancel the request for the value (R1)")
     func repeatedVersion() throws {
         let record = Record(
-            key: "k", version: Version(clock: HybridClock(TestNode.start), origin: 5),
+            key: "k", version: Version(clock: HybridTimestamp(TestNode.start), origin: 5),
             kind: .value, expiry: nil, contentType: .bytes, value: [7])
         let version = ReplicaReadReply(record, at: TestNode.start, withValue: false)
         let id = RequestID(session: 1, number: 2)

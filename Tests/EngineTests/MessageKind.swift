@@ -15,7 +15,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     var testDescription: String { name }
 
-    private static let version = Version(clock: HybridClock(rawValue: 77 << 16), origin: 5)
+    private static let version = Version(clock: HybridTimestamp(rawValue: 77 << 16), origin: 5)
     private static let record = Record(
         key: Key("a key"), version: version, expiry: WallTime(milliseconds: 9),
         contentType: .text, value: Array("some value".utf8))
@@ -23,12 +23,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     private static let digest = PartitionDigest(count: 3, low: .max, high: 1)
 
     private static let horizon = PurgeHorizon(
-        limit: version.clock, stable: HybridClock(rawValue: 5))
+        limit: version.clock, stable: HybridTimestamp(rawValue: 5))
     private static let noHorizons = HorizonList([], in: HorizonTable())
     private static let horizons: HorizonList = {
         var table = HorizonTable()
         for partition in partitions.elements { table.raise(partition, to: version.clock) }
-        table.reset(Partition(number: 64), above: HybridClock(rawValue: 7))
+        table.reset(Partition(number: 64), above: HybridTimestamp(rawValue: 7))
         return HorizonList(partitions.elements + [Partition(number: 5)], in: table)
     }()
 
@@ -100,7 +100,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         samples: [
             nil, .absent(), .absent(stablePoint: version.clock, isRecovering: true),
             ReplicaReadReply(version: version, state: .tombstone),
-            .evicted(upTo: HybridClock(rawValue: 5)),
+            .evicted(upTo: HybridTimestamp(rawValue: 5)),
             ReplicaReadReply(record, at: WallTime(milliseconds: 1)),
             ReplicaReadReply(record, at: WallTime(milliseconds: 10), isRecovering: true),
         ].map { ReadReplyMessage($0).encoded() }
@@ -122,7 +122,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 SketchMessage.open(
                     .init(
                         partitions: partitions.elements, salt: 3,
-                        limit: HybridClock(rawValue: 99), entryCount: 12, digest: digest,
+                        limit: HybridTimestamp(rawValue: 99), entryCount: 12, digest: digest,
                         expectedDifferences: 8)
                 ).encoded(),
             ]
@@ -143,31 +143,36 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 .first([5, .max], horizons), .first([], noHorizons), .next, .done,
                 .ended(.storeFull),
-            ].map { (message: FetchMessage) in message.encoded() }
-        ) { FetchMessage(decoding: $0)?.encoded() },
+            ].map { (message: AntiEntropyFetchMessage) in message.encoded() }
+        ) { AntiEntropyFetchMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "fetchReply",
-            samples: [.page, .last, .unknownExchange].map { (status: FetchReplyMessage.Status) in
-                FetchReplyMessage(status, status == .unknownExchange ? noHorizons : horizons)
-                    .encoded(with: status == .unknownExchange ? [] : record.encoded())
+            samples: [.page, .last, .unknownExchange].map {
+                (status: AntiEntropyFetchReplyMessage.Status) in
+                AntiEntropyFetchReplyMessage(
+                    status, status == .unknownExchange ? noHorizons : horizons
+                )
+                .encoded(with: status == .unknownExchange ? [] : record.encoded())
             }
         ) { bytes in
-            FetchReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
+            AntiEntropyFetchReplyMessage.decode(bytes).map {
+                $0.message.encoded(with: Array($0.records))
+            }
         },
         MessageKind(
-            name: "offer", samples: [OfferMessage([1, 2, .max]).encoded()]
-        ) { OfferMessage(decoding: $0)?.encoded() },
+            name: "offer", samples: [AntiEntropyOfferMessage([1, 2, .max]).encoded()]
+        ) { AntiEntropyOfferMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "behind",
-            samples: [BehindMessage(NodeID(high: 1, low: 2), partitions).encoded()]
-        ) { BehindMessage(decoding: $0)?.encoded() },
+            samples: [ReplicaBehindMessage(NodeID(high: 1, low: 2), partitions).encoded()]
+        ) { ReplicaBehindMessage(decoding: $0)?.encoded() },
     ]
 
     private static let tombstoneGC = [
         MessageKind(
             name: "watermarkReply",
             samples: [0, 77, .max].map {
-                WatermarkReplyMessage(HybridClock(rawValue: $0)).encoded()
+                WatermarkReplyMessage(HybridTimestamp(rawValue: $0)).encoded()
             }
         ) { WatermarkReplyMessage(decoding: $0)?.encoded() },
         MessageKind(
@@ -202,26 +207,29 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "pull",
             samples: [
-                PullMessage(
+                RecoveryPullMessage(
                     partition: Partition(number: 1023), cursor: 1 << 60, digest: digest,
                     horizon: horizon
                 ).encoded()
             ]
-        ) { PullMessage(decoding: $0)?.encoded() },
+        ) { RecoveryPullMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "pullReply",
             samples: [
-                PullReplyMessage(.equal, horizon: horizon).encoded(),
-                PullReplyMessage(.notOwner, isRecovering: true, horizon: .none).encoded(),
-                PullReplyMessage(.page, next: 7, horizon: horizon).encoded(with: record.encoded()),
-                PullReplyMessage(
+                RecoveryPullReplyMessage(.equal, horizon: horizon).encoded(),
+                RecoveryPullReplyMessage(.notOwner, isRecovering: true, horizon: .none).encoded(),
+                RecoveryPullReplyMessage(.page, next: 7, horizon: horizon).encoded(
+                    with: record.encoded()),
+                RecoveryPullReplyMessage(
                     .page, horizon: horizon,
                     evictions: EvictionList(
                         floor: horizon.limit, entries: [(name: 7, clock: horizon.stable)])
                 ).encoded(with: record.encoded()),
             ]
         ) { bytes in
-            PullReplyMessage.decode(bytes).map { $0.message.encoded(with: Array($0.records)) }
+            RecoveryPullReplyMessage.decode(bytes).map {
+                $0.message.encoded(with: Array($0.records))
+            }
         },
         MessageKind(
             name: "evict",
@@ -293,22 +301,23 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "keys",
             samples: [
-                KeysMessage(.count(partitions)).encoded(),
-                KeysMessage(.page(cursor: 1 << 54, limit: 10), allowsStale: true).encoded(),
+                KeyspaceQueryMessage(.count(partitions)).encoded(),
+                KeyspaceQueryMessage(.page(cursor: 1 << 54, limit: 10), allowsStale: true)
+                    .encoded(),
             ]
-        ) { KeysMessage(decoding: $0)?.encoded() },
+        ) { KeyspaceQueryMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "keysPage",
             samples: [
-                KeysPage().encoded(),
+                KeyspaceQueryResult().encoded(),
                 {
-                    var page = KeysPage()
+                    var page = KeyspaceQueryResult()
                     (page.count, page.cursor) = (2, 3)
                     page.keys = [Key("a"), record.key]
                     return page.encoded()
                 }(),
             ]
-        ) { KeysPage(decoding: $0)?.encoded() },
+        ) { KeyspaceQueryResult(decoding: $0)?.encoded() },
         MessageKind(
             name: "subscribers",
             samples: [
@@ -325,7 +334,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(name: "readBatchReply", samples: [[9, 0, 0, 0, 0, 0, 0, 0] + record.encoded()])
         {
             bytes in
-            var (reader, reencoded) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
+            var (reader, reencoded) = (BatchFrameReader(bytes), ByteWriter(capacity: bytes.count))
             while let (id, record) = reader.nextRecord() {
                 reencoded.write(id)
                 reencoded.write(raw: record.encoded())
@@ -333,7 +342,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             return reader.isAtEnd ? reencoded.bytes : nil
         },
         MessageKind(name: "readBatch", samples: [[9, 0, 0, 0, 0, 0, 0, 0, 2, 0, 65, 66]]) { bytes in
-            var (reader, reencoded) = (BatchReader(bytes), ByteWriter(capacity: bytes.count))
+            var (reader, reencoded) = (BatchFrameReader(bytes), ByteWriter(capacity: bytes.count))
             while let (id, key) = reader.nextKey() {
                 reencoded.write(id)
                 reencoded.write(uint16Prefixed: Array(key))

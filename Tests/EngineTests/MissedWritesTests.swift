@@ -81,7 +81,7 @@ struct MissedWritesTests {
             let test = Self.member()
             var now = test.now
             func missed(after time: Duration) -> Int {
-                now = EventTime(instant: now.instant + time, wall: now.wall + time)
+                now = MonotonicAndWallTime(instant: now.instant + time, wall: now.wall + time)
                 if isRuntime { _ = test.node.advanceClock(now) }
                 test.node.handle(.wake, at: now)
                 return test.node.replica.partitions.behindCount

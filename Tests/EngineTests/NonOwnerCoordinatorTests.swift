@@ -16,7 +16,8 @@ struct NonOwnerCoordinatorTests {
 
     private static let epoch: UInt64 = 5
     private static let owners = [2, 3, 4].map { NodeID(high: $0, low: $0) }
-    private static let old = Version(clock: HybridClock(TestNode.start + .seconds(-1)), origin: 5)
+    private static let old = Version(
+        clock: HybridTimestamp(TestNode.start + .seconds(-1)), origin: 5)
 
     private let test: TestNode
 
@@ -155,7 +156,8 @@ struct NonOwnerCoordinatorTests {
         let second = try #require(sent(.keys).first)
         #expect(second.peer != first.peer)
         receive(
-            .keysReply, second.header.requestID, KeysPage(count: 7).encoded(), from: second.peer)
+            .keysReply, second.header.requestID, KeyspaceQueryResult(count: 7).encoded(),
+            from: second.peer)
         #expect(client.proceed() == ":7\r\n")
     }
 

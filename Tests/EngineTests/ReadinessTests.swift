@@ -72,7 +72,7 @@ struct ReadinessTests {
         let test = try Self.member(of: 3, bootEpoch: 7)
         test.node.effects = []
         for _ in 0..<130 {
-            test.node.context.warn(of: PeerWarning(peer: Self.id(2), name: "peer-slow"))
+            test.node.context.warn(of: PeerWarningKey(peer: Self.id(2), name: "peer-slow"))
             test.advance(.seconds(1))
         }
         let lines = Self.logged(test).filter { $0.name == "peer-slow" }
@@ -118,7 +118,7 @@ struct ReadinessTests {
         }
         for (peer, request) in pulls {
             let header = FrameHeader(kind: PeerMessageKind.pullReply.rawValue, requestID: request)
-            PullReplyMessage(.equal, isRecovering: isRecovering, horizon: .none).encoded()
+            RecoveryPullReplyMessage(.equal, isRecovering: isRecovering, horizon: .none).encoded()
                 .withUnsafeBytes {
                     test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
                 }

@@ -10,7 +10,7 @@ struct ReplyCacheTests {
     private static let retention = Duration.seconds(10)
 
     private static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridClock(rawValue: clock), origin: 3)
+        Version(clock: HybridTimestamp(rawValue: clock), origin: 3)
     }
 
     private static func id(_ number: UInt64) -> ForwardedCommandID {
@@ -31,7 +31,7 @@ struct ReplyCacheTests {
     @Test("each reply is found with its version while more replies are added")
     func isFound() {
         var cache = ReplyCache(retention: Self.retention)
-        cache.begin(after: HybridClock(rawValue: 5))
+        cache.begin(after: HybridTimestamp(rawValue: 5))
         Self.store([(1, [1]), (2, [2, 2])], 10, in: &cache)
         #expect(cache.reply(to: Self.id(2))?.response == [2, 2])
         Self.store([(3, [])], 11, in: &cache)
@@ -40,8 +40,8 @@ struct ReplyCacheTests {
         #expect(cache.reply(to: Self.id(4)) == nil)
         #expect(
             cache.reply(to: ForwardedCommandID(node: NodeID(high: 9, low: 9), requestID: 1)) == nil)
-        #expect(cache.isComplete(after: HybridClock(rawValue: 5)))
-        #expect(!cache.isComplete(after: HybridClock(rawValue: 4)))
+        #expect(cache.isComplete(after: HybridTimestamp(rawValue: 5)))
+        #expect(!cache.isComplete(after: HybridTimestamp(rawValue: 4)))
     }
 
     @Test("the reply of the later attempt wins, regardless of arrival order")
@@ -65,22 +65,22 @@ struct ReplyCacheTests {
     @Test("the cache is bounded and reports from which timestamp it is complete")
     func forgets() {
         var cache = ReplyCache(retention: Self.retention)
-        cache.begin(after: HybridClock(rawValue: 0))
+        cache.begin(after: HybridTimestamp(rawValue: 0))
         for number in 1...400 as ClosedRange<UInt64> {
             Self.store([(number, Array(repeating: 1, count: 60_000))], number, in: &cache)
         }
         #expect(cache.reply(to: Self.id(1)) == nil)
         #expect(cache.reply(to: Self.id(400)) != nil)
-        #expect(!cache.isComplete(after: HybridClock(rawValue: 0)))
+        #expect(!cache.isComplete(after: HybridTimestamp(rawValue: 0)))
         // The cache holds every reply in the range that it reports as complete.
         for number in 1..<400 as Range<UInt64>
-        where cache.isComplete(after: HybridClock(rawValue: number)) {
+        where cache.isComplete(after: HybridTimestamp(rawValue: number)) {
             #expect(cache.reply(to: Self.id(number + 1)) != nil)
         }
         cache.expire(now: .start + Self.retention * 2)
         cache.expire(now: .start + Self.retention * 4)
         #expect(cache.reply(to: Self.id(400)) == nil)
-        #expect(cache.isComplete(after: HybridClock(rawValue: 400)))
+        #expect(cache.isComplete(after: HybridTimestamp(rawValue: 400)))
     }
 
     @Test("a revoked command ID stays revoked for the retention period")

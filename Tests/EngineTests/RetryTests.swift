@@ -8,7 +8,7 @@ import Testing
 struct RetryTests {
     private let test = TestNode()
     private var version: Version {
-        Version(clock: HybridClock(TestNode.start), origin: 77)
+        Version(clock: HybridTimestamp(TestNode.start), origin: 77)
     }
 
     private func send(_ request: Request) -> Response? {
@@ -71,7 +71,7 @@ struct RetryTests {
     @Test("a write that gets a later version has its expiry moved accordingly (W2)")
     func ttlAfterNewVersion() {
         // The stored record comes from a clock that is slightly ahead.
-        let ahead = Version(clock: HybridClock(TestNode.start + .milliseconds(400)), origin: 9)
+        let ahead = Version(clock: HybridTimestamp(TestNode.start + .milliseconds(400)), origin: 9)
         let record = Record(key: "k", version: ahead, value: [1])
         _ = test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
         _ = set([2], .after(.seconds(5)), retrying: nil)
@@ -85,7 +85,7 @@ struct RetryTests {
 
     @Test("a TTL counts from the current time when the hybrid clock is far ahead")
     func timestampsAhead() {
-        test.node.context.clock.advance(HybridClock(TestNode.start + .seconds(3600)))
+        test.node.context.clock.advance(HybridTimestamp(TestNode.start + .seconds(3600)))
         _ = set([1], .after(.seconds(60)), retrying: nil)
         guard case .entry(let entry?)? = send(.get("k", .quorum)) else {
             Issue.record("\(test.effects)")
@@ -121,7 +121,7 @@ struct RetryTests {
         }
         #expect(stored() == nil)
         // The tombstone supersedes older versions.
-        let older = Version(clock: HybridClock(TestNode.start), origin: 1)
+        let older = Version(clock: HybridTimestamp(TestNode.start), origin: 1)
         #expect(failureIn(set([1], retrying: older))?.code == .conflict)
     }
 
@@ -137,7 +137,7 @@ struct RetryTests {
 
     @Test("a retry with a future version or KEEPTTL is rejected and nothing is written")
     func rejections() throws {
-        let ahead = Version(clock: HybridClock(TestNode.start + .seconds(60)), origin: 7)
+        let ahead = Version(clock: HybridTimestamp(TestNode.start + .seconds(60)), origin: 7)
         for response in [set([1], retrying: ahead), set([1], .keep, retrying: version)] {
             #expect(try #require(failureIn(response)).code == .badRequest)
             #expect(stored() == nil)

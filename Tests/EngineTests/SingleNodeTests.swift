@@ -39,7 +39,7 @@ struct SingleNodeTests {
     func restoresTopology() throws {
         let first = TestNode()
         let topology = try #require(first.topology)
-        let state = PersistentState(id: first.node.id, bootEpoch: 8, topology: topology)
+        let state = PersistedNodeState(id: first.node.id, bootEpoch: 8, topology: topology)
         let again = Node(
             configuration: first.node.configuration, state: state, seed: 43, now: first.now)
         let adopted = again.topology

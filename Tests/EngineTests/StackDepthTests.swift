@@ -107,7 +107,7 @@ struct StackDepthTests {
     func sharedRepair(isDone: Bool) throws {
         try onSmallStack { pair in
             let record = Record(
-                key: "k", version: Version(clock: HybridClock(TestNode.start), origin: 5),
+                key: "k", version: Version(clock: HybridTimestamp(TestNode.start), origin: 5),
                 value: [7])
             _ = pair.test.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
             for number in 0..<Self.count { pair.send(.get("k", .quorum), number) }

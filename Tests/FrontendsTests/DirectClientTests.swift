@@ -33,7 +33,7 @@ struct DirectClientTests {
     }
 
     private static func record(bytes: Int) -> [UInt8] {
-        let version = Version(clock: HybridClock(TestNode.start), origin: 2)
+        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 2)
         return Record(key: "k", version: version, value: Array(repeating: 7, count: bytes))
             .encoded()
     }
@@ -57,9 +57,9 @@ struct DirectClientTests {
         for portion in portions {
             portion.withUnsafeBytes { bytes in
                 var rest = bytes
-                let decoder = FrameDecoder(limit: ClientBatch.maxReplySize)
+                let decoder = FrameDecoder(limit: ClientRequestBatcher.maxReplySize)
                 while case .frame(let header, let body, let length) = decoder.decode(rest) {
-                    var reader = BatchReader(body)
+                    var reader = BatchFrameReader(body)
                     if header.kind == FrameKind.readReply.rawValue {
                         ids.append(header.requestID)
                     } else {

@@ -115,7 +115,7 @@ struct PubSubTests {
         client.test.change { $0.pubSub.invalidateCaches(&$0.context) }
         #expect(client.proceed() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
         #expect(client.call("CLIENT", "TRACKING", "OFF") == "+OK\r\n")
-        client.test.node.now = EventTime(
+        client.test.node.now = MonotonicAndWallTime(
             instant: client.test.now.instant + .seconds(1), wall: client.test.now.wall)
         client.test.change { $0.pubSub.invalidateCaches(&$0.context) }
         #expect(client.proceed() == "")

@@ -34,7 +34,7 @@ final class SearchFixture {
 
     private func merge(_ key: Key, _ kind: RecordKind, _ value: [UInt8]) -> Version {
         clock += 1
-        let version = Version(clock: HybridClock(rawValue: clock), origin: 1)
+        let version = Version(clock: HybridTimestamp(rawValue: clock), origin: 1)
         let outcome = key.bytes.withUnsafeBytes { key in
             value.withUnsafeBytes { value in
                 let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
@@ -87,7 +87,7 @@ final class SearchFixture {
     static func report(
         _ query: GrepQuery, _ snapshot: [SegmentSnapshot],
         partitions: PartitionSet = PartitionSet(Partition.all), after: Key? = nil
-    ) throws -> (hits: [DocumentHit], last: SearchReport) {
+    ) throws -> (hits: [DocumentHit], last: SearchResultBatch) {
         var search = try SnapshotSearch(
             SearchTask(
                 id: 1, query: query, partitions: partitions, after: after,

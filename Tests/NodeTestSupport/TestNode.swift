@@ -10,7 +10,7 @@ import GrepvineTransport
 final class TestNode {
     let commandStats = CommandStats()
     var node: Node
-    private(set) var now: EventTime
+    private(set) var now: MonotonicAndWallTime
     /// The searches that the node has started; `cancelledSearches` counts those it cancelled.
     private var searches = SearchScheduler()
     private(set) var cancelledSearches = 0
@@ -26,10 +26,10 @@ final class TestNode {
         configuration.name = "n\(id.high)"
         configuration.scriptEngine = .lua
         configure(&configuration)
-        now = EventTime(instant: Instant(nanoseconds: 1_000_000_000), wall: Self.start)
+        now = MonotonicAndWallTime(instant: Instant(nanoseconds: 1_000_000_000), wall: Self.start)
         node = Node(
             configuration: configuration,
-            state: PersistentState(id: id, bootEpoch: 7), seed: 42, now: now)
+            state: PersistedNodeState(id: id, bootEpoch: 7), seed: 42, now: now)
     }
 
     /// Runs `body` on the node, then dispatches the resulting events to its components.
@@ -50,7 +50,7 @@ final class TestNode {
     }
 
     private func move(_ step: Duration) {
-        now = EventTime(instant: now.instant + step, wall: now.wall + step)
+        now = MonotonicAndWallTime(instant: now.instant + step, wall: now.wall + step)
         node.handle(.wake, at: now)
     }
 
@@ -101,7 +101,7 @@ final class TestNode {
     }
 
     /// Steps the wall clock without changing the monotonic clock.
-    func setWall(_ time: WallTime) { now = EventTime(instant: now.instant, wall: time) }
+    func setWall(_ time: WallTime) { now = MonotonicAndWallTime(instant: now.instant, wall: time) }
 }
 
 /// A Redis client's connection to a test node.

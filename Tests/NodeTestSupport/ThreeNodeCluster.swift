@@ -34,7 +34,7 @@ final class ThreeNodeCluster {
                 ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
             test.node.context.isSoleOwner = false
             test.node.context.updatePeers()
-            test.node.replica.startHistory(after: HybridClock(rawValue: 0))
+            test.node.replica.startHistory(after: HybridTimestamp(rawValue: 0))
             for id in Self.ids where id != test.node.id {
                 test.node.handle(
                     .linkUp(id, protocolVersion: ProtocolVersion.batchedValueReads), at: test.now)

@@ -31,9 +31,9 @@ struct SearchSchedulerTests {
     /// The hits and final report of each search, by search ID.
     private struct Outcome {
         var hits: [UInt64: [DocumentHit]] = [:]
-        var last: [UInt64: SearchReport] = [:]
+        var last: [UInt64: SearchResultBatch] = [:]
 
-        mutating func take(_ reports: [SearchReport]) {
+        mutating func take(_ reports: [SearchResultBatch]) {
             for report in reports {
                 hits[report.id, default: []] += report.hits
                 if report.state.isFinal { last[report.id] = report }

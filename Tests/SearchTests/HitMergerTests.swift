@@ -6,7 +6,7 @@ import Testing
 struct HitMergerTests {
     private func hit(_ key: String, version: UInt64 = 1) -> DocumentHit {
         DocumentHit(
-            key: Key(key), version: Version(clock: HybridClock(rawValue: version), origin: 1),
+            key: Key(key), version: Version(clock: HybridTimestamp(rawValue: version), origin: 1),
             matchingLines: 1)
     }
 

@@ -160,8 +160,9 @@ struct ScanTests {
         ] {
             text[offset] = 0
             text.withUnsafeBytes { bytes in
-                #expect(BinaryCutoff.firstNUL(in: bytes) == offset)
-                #expect(BinaryCutoff(of: offset, in: bytes).searchedEnd == start, "\(offset)")
+                #expect(BinaryDetectionCutoff.firstNUL(in: bytes) == offset)
+                #expect(
+                    BinaryDetectionCutoff(of: offset, in: bytes).searchedEnd == start, "\(offset)")
             }
             text[offset] = line[offset % 16]
         }

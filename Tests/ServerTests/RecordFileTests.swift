@@ -17,7 +17,7 @@ struct RecordFileTests {
 
     private static let record = Record(
         key: Key(Array("greeting".utf8)),
-        version: Version(clock: HybridClock(rawValue: 0x0102_0304_0506_0708), origin: 9),
+        version: Version(clock: HybridTimestamp(rawValue: 0x0102_0304_0506_0708), origin: 9),
         kind: .value, expiry: WallTime(milliseconds: 4_000_000_000_000), contentType: .text,
         value: Array("hello".utf8))
 

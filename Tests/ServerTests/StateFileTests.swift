@@ -7,14 +7,14 @@ import Testing
 
 @Suite("The node state file")
 struct StateFileTests {
-    private static let state: PersistentState = {
+    private static let state: PersistedNodeState = {
         let members = (UInt64(1)...3).map { number in
             Member(
                 id: NodeID(high: number, low: 0), name: "n\(number)",
                 address: Address(host: "10.0.0.\(number)", port: 7946), respPort: 1, httpPort: 2,
                 bootEpoch: number, zone: "z", host: "h", weight: 100)
         }
-        return PersistentState(
+        return PersistedNodeState(
             id: members[0].id, bootEpoch: 99,
             topology: Topology.initial(
                 cluster: "c", clusterID: NodeID(high: 8, low: 9), members: members, replicas: 2))
@@ -27,7 +27,9 @@ struct StateFileTests {
         try Self.withDirectory { directory in
             let first = try StateFile(directory: directory, fsync: fsync)
             #expect(try first.read() == nil)
-            for state in [PersistentState(id: NodeID(high: 1, low: 2), bootEpoch: 3), Self.state] {
+            for state in [
+                PersistedNodeState(id: NodeID(high: 1, low: 2), bootEpoch: 3), Self.state,
+            ] {
                 try first.write(state)
                 #expect(try first.read() == state)
             }
@@ -60,7 +62,7 @@ struct StateFileTests {
 
     @Test("a corrupt state file is an error and never yields a new identity (V2)")
     func corrupt() throws {
-        let small = PersistentState(id: NodeID(high: 1, low: 2), bootEpoch: 3)
+        let small = PersistedNodeState(id: NodeID(high: 1, low: 2), bootEpoch: 3)
         let bytes = StateFile.encode(small)
         for end in bytes.indices { #expect(StateFile.decode(Array(bytes[..<end])) == nil) }
         for index in bytes.indices {

@@ -42,7 +42,7 @@ struct HistoryCheckerTests {
     }
 
     private static func version(_ number: UInt64) -> Version {
-        Version(clock: HybridClock(rawValue: number), origin: 1)
+        Version(clock: HybridTimestamp(rawValue: number), origin: 1)
     }
 
     private static func wrote(_ number: UInt64, acks: Int = 2) -> HistoryChecker.Outcome {

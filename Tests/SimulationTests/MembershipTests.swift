@@ -44,17 +44,18 @@ struct MembershipTests {
         "the halves of a partitioned cluster converge within 30 s of healing (S3)", arguments: 1...3
     )
     func partition(seed: UInt64) {
-        let time = HealingExperiment.partition(nodes: 20, lasting: .seconds(120), seed: seed)
+        let time = MembershipConvergenceExperiment.partition(
+            nodes: 20, lasting: .seconds(120), seed: seed)
         #expect(time != nil)
     }
 
     @Test("no stale member remains after all nodes are killed and restarted", arguments: 1...3)
     func massRestart(seed: UInt64) {
-        #expect(HealingExperiment.massRestart(nodes: 20, seed: seed) != nil)
+        #expect(MembershipConvergenceExperiment.massRestart(nodes: 20, seed: seed) != nil)
     }
 
     @Test("two halves that started partitioned merge into one membership", arguments: 1...3)
     func bootedApart(seed: UInt64) {
-        #expect(HealingExperiment.bootedApart(nodes: 16, seed: seed) != nil)
+        #expect(MembershipConvergenceExperiment.bootedApart(nodes: 16, seed: seed) != nil)
     }
 }

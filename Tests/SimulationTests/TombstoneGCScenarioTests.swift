@@ -138,7 +138,7 @@ struct TombstoneGCScenarioTests {
         scenario.advance(10_000)
         let stable = scenario.stablePoint(scenario.owners[0])
         let initialStablePoint = try #require(stable)
-        #expect(initialStablePoint > HybridClock(rawValue: 0))
+        #expect(initialStablePoint > HybridTimestamp(rawValue: 0))
         scenario.simulator.crash(scenario.owners[2])
         scenario.advance(200)
         scenario.simulator.start(scenario.owners[2])
@@ -192,7 +192,7 @@ extension KeyScenario {
         simulator.machines[machine].process?.node.metrics.tombstoneGC.rejectedWrites
     }
 
-    fileprivate func stablePoint(_ machine: Int) -> HybridClock? {
+    fileprivate func stablePoint(_ machine: Int) -> HybridTimestamp? {
         simulator.machines[machine].process.map {
             $0.node.stablePoint(of: Partition(of: "k"))
         }

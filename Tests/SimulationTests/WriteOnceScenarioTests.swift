@@ -84,7 +84,7 @@ struct WriteOnceScenarioTests {
         // Make the node trust its own clock, as if it had never synchronised with its peers.
         machine.setClock(ahead: .seconds(3600))
         machine.process?.node.context.time = ClusterTime(
-            at: EventTime(
+            at: MonotonicAndWallTime(
                 instant: Instant(nanoseconds: scenario.simulator.now),
                 wall: scenario.simulator.wall + .seconds(3600)))
         machine.process?.node.context.isSoleOwner = true

@@ -26,7 +26,7 @@ struct AntiEntropyEntryTests {
         for partition in Partition.all {
             var entries: [AntiEntropyEntry] = []
             let sum = store.store.entries(
-                of: partition, upTo: HybridClock(rawValue: .max), salt: 5, into: &entries)
+                of: partition, upTo: HybridTimestamp(rawValue: .max), salt: 5, into: &entries)
             #expect(sum == store.digest(of: partition))
             #expect(entries.count == store.store.keys(in: partition))
             names.formUnion(entries.map(\.name))
@@ -52,7 +52,7 @@ struct AntiEntropyEntryTests {
         var entries: [AntiEntropyEntry] = []
         let partition = Partition(of: "k")
         _ = store.store.entries(
-            of: partition, upTo: HybridClock(rawValue: .max), salt: 1, into: &entries)
+            of: partition, upTo: HybridTimestamp(rawValue: .max), salt: 1, into: &entries)
         let entry = try #require(entries.first)
         #expect(store.store.find(entry, salt: 1)?.value.first == 1)
         store.merge(Record(key: "k", version: .at(2), value: [2]))
@@ -83,7 +83,7 @@ struct AntiEntropyEntryTests {
         let keys = store.liveKeys
         var entries: [AntiEntropyEntry] = []
         _ = store.store.entries(
-            of: partition, upTo: HybridClock(rawValue: .max), salt: 1, into: &entries)
+            of: partition, upTo: HybridTimestamp(rawValue: .max), salt: 1, into: &entries)
         let victim = try #require(
             entries.compactMap { store.store.find($0, salt: 1) }.first { $0.value.count > 1 })
         let key = Key(Array(victim.key))

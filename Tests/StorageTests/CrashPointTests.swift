@@ -105,7 +105,8 @@ struct CrashPointTests {
                     store.merge(
                         key: key,
                         hash: store.hash(of: key, partition: Partition(of: Key(Array(key)))),
-                        version: Version(clock: HybridClock(rawValue: UInt64(clock)), origin: 2),
+                        version: Version(
+                            clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2),
                         kind: value.isEmpty ? .tombstone : .value, value: value)
                 }
             }
@@ -119,7 +120,7 @@ struct CrashPointTests {
                 acknowledged[number] = .some(value)
                 guard clock.isMultiple(of: 60) else { continue }
                 for partition in Partition.all {
-                    _ = store.purge(partition, behind: HybridClock(rawValue: UInt64(clock)))
+                    _ = store.purge(partition, behind: HybridTimestamp(rawValue: UInt64(clock)))
                 }
                 _ = store.compact(budget: 1 << 20, now: WallTime(milliseconds: 0))
                 _ = store.evict(budget: 1 << 20, now: WallTime(milliseconds: 0))

@@ -87,7 +87,7 @@ struct EvictionTests {
 
         var testDescription: String { name }
 
-        static let limit = HybridClock(rawValue: 10)
+        static let limit = HybridTimestamp(rawValue: 10)
         static let all = [
             LateWriteCase(
                 name: "the evicted version", incoming: { value($0, .at(10, 1)) },
@@ -145,7 +145,7 @@ struct EvictionTests {
         store.merge(.tombstone("key-2", .at(5)))
         #expect(!store.evictRecord(of: "key-2", upTo: .at(6)))
         #expect(store.record("key-2")?.kind == .tombstone)
-        #expect(store.merge(Self.record(2, 6)) == .evicted(HybridClock(rawValue: 6)))
+        #expect(store.merge(Self.record(2, 6)) == .evicted(HybridTimestamp(rawValue: 6)))
         #expect(store.statistics.evictions.byPeer == 1)
         #expect(store.digest(of: Partition(of: "key-1")) == .empty)
     }
@@ -201,7 +201,7 @@ struct EvictionTests {
         #expect((10..<20).allSatisfy { copy.record(Key("{a}\($0)")) != nil })
         #expect(copy.digest(of: partition) == source.digest(of: partition))
         let late = Record(key: "{a}3", version: .at(9), value: [0])
-        #expect(copy.merge(late) == .evicted(HybridClock(rawValue: 10)))
+        #expect(copy.merge(late) == .evicted(HybridTimestamp(rawValue: 10)))
     }
 
     @Test("the hit ratio beats LRU and FIFO on a Zipf trace (E1)")

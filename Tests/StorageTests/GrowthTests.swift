@@ -16,7 +16,7 @@ struct GrowthTests {
             guard let page = table.upcoming.take() else { continue }
             #expect(page.address > UInt(bitPattern: start) + 1000)
             #expect(
-                page.address == announced.last.map { $0 + UpcomingHugePage.size } ?? page.address)
+                page.address == announced.last.map { $0 + HugePageToPrefault.size } ?? page.address)
             announced.append(page.address)
         }
         #expect((7...8).contains(announced.count))

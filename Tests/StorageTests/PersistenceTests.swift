@@ -53,7 +53,7 @@ struct PersistenceTests {
         _ number: Int, _ clock: Int, _ value: String?, in store: inout RecordStore
     ) -> MergeOutcome {
         let key = Key(Array("key \(number)".utf8))
-        let version = Version(clock: HybridClock(rawValue: UInt64(clock)), origin: 2)
+        let version = Version(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2)
         let partition = Partition(of: key)
         return key.bytes.withUnsafeBytes { bytes in
             Array((value ?? "").utf8).withUnsafeBytes { value in
@@ -124,7 +124,7 @@ struct PersistenceTests {
         Self.fill(&store, log)
         let before = Self.contents(store)
         for partition in Partition.all {
-            _ = store.purge(partition, behind: HybridClock(rawValue: 1 << 40))
+            _ = store.purge(partition, behind: HybridTimestamp(rawValue: 1 << 40))
         }
         log.write(&store)
         // Persist the dead-record bitmaps first, then delete the files of freed segments.

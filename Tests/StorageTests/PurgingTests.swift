@@ -9,8 +9,8 @@ struct PurgingTests {
     private static let partition = Partition(of: keys[0])
 
     /// Returns the timestamp for a wall time in milliseconds.
-    private static func at(_ milliseconds: Int64) -> HybridClock {
-        HybridClock(WallTime(milliseconds: milliseconds))
+    private static func at(_ milliseconds: Int64) -> HybridTimestamp {
+        HybridTimestamp(WallTime(milliseconds: milliseconds))
     }
 
     /// Returns a store in which key `number` has timestamp `number`. A quarter of the records are

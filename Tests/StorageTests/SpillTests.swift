@@ -48,7 +48,7 @@ struct SpillTests {
             value.withUnsafeBytes { value in
                 store.merge(
                     key: bytes, hash: store.hash(of: bytes, partition: partition),
-                    version: Version(clock: HybridClock(rawValue: UInt64(clock)), origin: 2),
+                    version: Version(clock: HybridTimestamp(rawValue: UInt64(clock)), origin: 2),
                     kind: value.isEmpty ? .tombstone : .value, expiry: expiry, value: value)
             }
         }

@@ -40,7 +40,7 @@ final class TestStore {
         return key.bytes.withUnsafeBytes { store.evictRecord(of: $0, hash, upTo: version) }
     }
 
-    func evictionLimit(of key: Key) -> HybridClock? {
+    func evictionLimit(of key: Key) -> HybridTimestamp? {
         key.bytes.withUnsafeBytes { store.evictionLimit(of: $0, Partition(of: key)) }
     }
 
@@ -98,19 +98,19 @@ final class TestStore {
         return key.bytes.withUnsafeBytes { store.remove($0, hash, ifVersion: version) }
     }
 
-    func purge(_ partition: Partition, behind stable: HybridClock) -> Int {
+    func purge(_ partition: Partition, behind stable: HybridTimestamp) -> Int {
         store.purge(partition, behind: stable)
     }
 
-    func discard(_ partition: Partition, upTo limit: HybridClock) -> Int {
+    func discard(_ partition: Partition, upTo limit: HybridTimestamp) -> Int {
         store.discard(partition, upTo: limit)
     }
 
-    func earliestPurge(in partition: Partition) -> HybridClock? {
+    func earliestPurge(in partition: Partition) -> HybridTimestamp? {
         store.earliestPurge(in: partition)
     }
 
-    func digest(of partition: Partition, upTo limit: HybridClock) -> PartitionDigest {
+    func digest(of partition: Partition, upTo limit: HybridTimestamp) -> PartitionDigest {
         store.digest(of: partition, upTo: limit)
     }
 
@@ -152,7 +152,7 @@ extension [SegmentSnapshot] {
 
 extension Version {
     static func at(_ clock: UInt64, _ origin: UInt64 = 1) -> Version {
-        Version(clock: HybridClock(rawValue: clock), origin: origin)
+        Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 }
 

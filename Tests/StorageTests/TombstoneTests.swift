@@ -102,7 +102,7 @@ struct TombstoneTests {
         }
         #expect(store.statistics.bytesPerKey <= cost)
         for partition in Partition.all {
-            _ = store.purge(partition, behind: HybridClock(rawValue: .max))
+            _ = store.purge(partition, behind: HybridTimestamp(rawValue: .max))
         }
         #expect(store.liveKeys == 1 && store.statistics.bytesPerKey < 2 * cost)
     }

@@ -104,7 +104,7 @@ extension Dispatcher {
         link.node = welcome.node
         link.supportsBatches =
             welcome.protocolVersion >= ProtocolVersion.clientBatches
-            && configuration.maxFrame >= ClientBatch.maxReplySize
+            && configuration.maxFrame >= ClientRequestBatcher.maxReplySize
         link.keepsAllInMemory = welcome.keepsAllInMemory
         updateMemberLinks()
         let queued = link.queue

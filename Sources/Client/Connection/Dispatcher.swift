@@ -55,7 +55,7 @@ final class Dispatcher: @unchecked Sendable {
     @safe @exclusivity(unchecked) var topology: Topology?
     /// The link to each member, in the order of the topology's members.
     @safe @exclusivity(unchecked) var memberLinks: [NodeLink] = [] {
-        didSet { ownerGroups = OwnerGroupCache() }
+        didSet { ownerGroups = PartitionOwnerLinksCache() }
     }
     /// The topology request in flight, if any.
     var refreshCall: PendingCall?
@@ -70,7 +70,7 @@ final class Dispatcher: @unchecked Sendable {
     /// After clock skew is detected, the client lets nodes timestamp its writes until this time.
     var clientTimestampsResumeAt = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
-    @safe @exclusivity(unchecked) var ownerGroups = OwnerGroupCache()
+    @safe @exclusivity(unchecked) var ownerGroups = PartitionOwnerLinksCache()
     /// The earliest time at which a read may need hedging (rule R3).
     @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
@@ -163,7 +163,7 @@ final class Dispatcher: @unchecked Sendable {
 
     /// Updates the cluster time estimate from the timestamp in a node's reply.
     func recordClusterTime(_ timestamp: UInt64) {
-        if timestamp > 0 { lastClockReading = (HybridClock(rawValue: timestamp).wall, now) }
+        if timestamp > 0 { lastClockReading = (HybridTimestamp(rawValue: timestamp).wall, now) }
     }
 
     /// Makes the event loop check call deadlines and connection timers no later than `time`.

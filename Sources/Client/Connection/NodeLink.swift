@@ -42,9 +42,9 @@ final class NodeLink {
     @safe @exclusivity(unchecked) var pendingFanOutCount = 0
     /// Client-coordinated requests batched in this event loop iteration, not yet in the output
     /// buffer.
-    @safe @exclusivity(unchecked) var writes = ClientBatch(.writeBatch)
-    @safe @exclusivity(unchecked) var reads = ClientBatch(.versionBatch)
-    @safe @exclusivity(unchecked) var gets = ClientBatch(.readBatch)
+    @safe @exclusivity(unchecked) var writes = ClientRequestBatcher(.writeBatch)
+    @safe @exclusivity(unchecked) var reads = ClientRequestBatcher(.versionBatch)
+    @safe @exclusivity(unchecked) var gets = ClientRequestBatcher(.readBatch)
     /// True if the node accepts batch frames and its batched replies fit `maxFrame`.
     @safe @exclusivity(unchecked) var supportsBatches = false
     /// True if the node's handshake said that it neither evicts values nor spills them to disk.

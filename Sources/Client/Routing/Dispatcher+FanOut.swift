@@ -45,7 +45,7 @@ extension Dispatcher {
 
     /// Returns the owners of a partition, or nil if a fan-out cannot use them. Starts connecting to
     /// disconnected owners for later calls.
-    private func owners(of partition: Partition) -> OwnerGroup? {
+    private func owners(of partition: Partition) -> PartitionOwnerLinks? {
         let group =
             ownerGroups[partition] ?? topology.map { ownerGroups.make(partition, $0, memberLinks) }
         guard let group, group.supportsFanOut else { return nil }
@@ -57,7 +57,7 @@ extension Dispatcher {
 
     private func startRead(
         _ key: Key, _ level: Consistency, _ atLeast: Version?, _ call: PendingCall,
-        _ group: OwnerGroup
+        _ group: PartitionOwnerLinks
     ) -> Bool {
         let size = FrameHeader.size + ReadMessage.headerSize + key.bytes.count
         guard let order = order(of: group, taking: size, level) else { return false }
@@ -71,8 +71,8 @@ extension Dispatcher {
     }
 
     /// Returns the order in which a read contacts the owners, or nil if too few are usable.
-    private func order(of group: OwnerGroup, taking size: Int, _ level: Consistency)
-        -> OrderedOwners?
+    private func order(of group: PartitionOwnerLinks, taking size: Int, _ level: Consistency)
+        -> OwnerContactOrder?
     {
         let links = group.preferred.links
         if links.allSatisfy({ canAccept(size, $0) && !$0.isUnresponsive }) {
@@ -85,14 +85,14 @@ extension Dispatcher {
         guard usable.count >= max(1, level.repliesNeeded(of: links.count)) else { return nil }
         // Unresponsive owners go last, so that only the first reads wait for their timeout.
         let unusable = links.filter { link in !usable.contains { $0 === link } }
-        return OrderedOwners(
+        return OwnerContactOrder(
             usable.filter { !$0.isUnresponsive } + usable.filter(\.isUnresponsive) + unusable)
     }
 
     /// Starts a write fan-out, but only if every owner is reachable. Otherwise a node must
     /// coordinate, because it keeps retrying the owners that miss the write.
     private func startWrite(
-        _ record: Record, _ level: Consistency, _ call: PendingCall, _ owners: OrderedOwners
+        _ record: Record, _ level: Consistency, _ call: PendingCall, _ owners: OwnerContactOrder
     ) -> Bool {
         let bytes = record.encoded()
         let size = FrameHeader.size + WriteMessage.size + bytes.count
@@ -103,7 +103,7 @@ extension Dispatcher {
         for _ in owners.links.indices {
             let link = fanOut.beginNextRequest()
             markDirty(link)
-            if link.supportsBatches, bytes.count <= ClientBatch.maxItemSize {
+            if link.supportsBatches, bytes.count <= ClientRequestBatcher.maxItemSize {
                 if link.writes.add(fanOut.id, bytes) { flushBatches(of: link) }
             } else {
                 // Writes must arrive in timestamp order, or the owner would reject the earlier
@@ -138,7 +138,7 @@ extension Dispatcher {
         let link = fanOut.beginNextRequest(forValue: wantsValue)
         let key = fanOut.key.bytes
         markDirty(link)
-        guard link.supportsBatches, key.count <= ClientBatch.maxItemSize,
+        guard link.supportsBatches, key.count <= ClientRequestBatcher.maxItemSize,
             // A read with a minimum version is not batched: a batched reply cannot say whether that
             // version was deleted.
             fanOut.read?.atLeast == .zero
@@ -170,7 +170,7 @@ extension Dispatcher {
     /// assign the timestamps for a while.
     func observe(_ timestamp: UInt64) {
         guard timestamp > clock.latest.rawValue else { return }
-        if !clock.observe(HybridClock(rawValue: timestamp), at: SystemClock.wall()) {
+        if !clock.observe(HybridTimestamp(rawValue: timestamp), at: SystemClock.wall()) {
             pauseClientTimestamps()
         }
     }

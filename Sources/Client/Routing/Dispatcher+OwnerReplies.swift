@@ -12,7 +12,7 @@ extension Dispatcher {
         observe(header.clock)
         defer { refreshIfStale(epoch: header.epoch, at: link.address) }
         let epoch = header.epoch
-        var reader = unsafe BatchReader(body)
+        var reader = unsafe BatchFrameReader(body)
         switch FrameKind(rawValue: header.kind) {
         case .writeReply:
             guard let message = unsafe WriteReplyMessage(decoding: body) else { return false }

@@ -59,7 +59,7 @@ final class PendingCall: @unchecked Sendable {
     var mayFanOut = true
     /// The timestamp of an earlier attempt that an owner may have stored. The next attempt must use
     /// a higher one.
-    var timestampFloor: HybridClock?
+    var timestampFloor: HybridTimestamp?
     /// The number of times the request has been written to a connection.
     var sendCount = 0
     /// The most recent failure, which is reported if no attempts remain.

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// The sort key that determines which chunk holds an element of a chunked collection.
-protocol ChunkPosition: Comparable, Hashable, Sendable {
+protocol ChunkSortKey: Comparable, Hashable, Sendable {
     init(_ element: CollectionElement)
     /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
     init(encoded: ArraySlice<UInt8>)
@@ -12,7 +12,7 @@ protocol ChunkPosition: Comparable, Hashable, Sendable {
 
 /// A position given by the hash of an element's name. It is below 2^48, so every client can
 /// represent it as a SCAN cursor. The hash is part of the storage format and must not change.
-struct NameHashPosition: ChunkPosition {
+struct NameHashSortKey: ChunkSortKey {
     let number: UInt64
 
     init(number: UInt64) { self.number = number }
@@ -37,10 +37,10 @@ struct NameHashPosition: ChunkPosition {
     static func < (left: Self, right: Self) -> Bool { left.number < right.number }
 }
 
-extension ScoredMember: ChunkPosition {
-    init(encoded: ArraySlice<UInt8>) { self.init(CollectionText.element(encoded)) }
+extension ScoredMember: ChunkSortKey {
+    init(encoded: ArraySlice<UInt8>) { self.init(CollectionTextCodec.element(encoded)) }
 
-    var encoded: [UInt8] { Array(CollectionText.encode([element]).dropLast()) }
+    var encoded: [UInt8] { Array(CollectionTextCodec.encode([element]).dropLast()) }
 }
 
 /// The ordered list of a collection's chunks, as stored in its root record. Each chunk holds the
@@ -49,7 +49,7 @@ extension ScoredMember: ChunkPosition {
 ///
 /// A collection can have hundreds of chunks while most commands access one or two, so a chunk's
 /// name and lower bound are parsed on demand.
-struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
+struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     struct Chunk: Hashable, Sendable {
         let elements: Int
         let bytes: Int
@@ -77,12 +77,12 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
     /// Creates an index with all of `text` in one chunk, which is not stored yet.
     init(_ text: [UInt8]) {
         guard !text.isEmpty else { return }
-        chunks = [Self.chunk(text, from: Position(CollectionText.element(text[...])))]
+        chunks = [Self.chunk(text, from: Position(CollectionTextCodec.element(text[...])))]
     }
 
     private static func chunk(_ text: [UInt8], from first: Position) -> Chunk {
         Chunk(
-            elements: CollectionText.count(text), bytes: text.count,
+            elements: CollectionTextCodec.count(text), bytes: text.count,
             new: UnstoredChunk(first: first, text: text))
     }
 
@@ -165,8 +165,10 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
     }
 
     private static func split(_ new: UnstoredChunk, to size: Int) -> [Chunk] {
-        let elements = CollectionText.decode(new.text).map { (position: Position($0), element: $0) }
-            .sorted { $0.position < $1.position }
+        let elements = CollectionTextCodec.decode(new.text).map {
+            (position: Position($0), element: $0)
+        }
+        .sorted { $0.position < $1.position }
         var chunks: [Chunk] = []
         var text: [UInt8] = []
         // The first chunk of an index can hold elements below its lower bound.
@@ -178,7 +180,7 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
                 chunks.append(Self.chunk(text, from: first))
                 (text, first) = ([], position)
             }
-            text += CollectionText.encode([element])
+            text += CollectionTextCodec.encode([element])
             last = position
         }
         return chunks + [Self.chunk(text, from: first)]
@@ -194,7 +196,7 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
 
     // MARK: Encoding
 
-    private static var tab: UInt8 { CollectionText.tab }
+    private static var tab: UInt8 { CollectionTextCodec.tab }
     /// Exclusive upper bound on a chunk's element count and size in bytes. A stored chunk index
     /// with a number that large is corrupt.
     private static var maxChunkSize: Int { 1 << 40 }
@@ -210,7 +212,7 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
             text += new.name
             text += "\t\(chunk.elements)\t\(chunk.bytes)\t".utf8
             text += new.first.encoded
-            text.append(CollectionText.lineFeed)
+            text.append(CollectionTextCodec.lineFeed)
         }
     }
 
@@ -240,7 +242,7 @@ struct ChunkIndex<Position: ChunkPosition>: Hashable, Sendable {
                     start += 1
                 }
             }
-            while start < record.count, record[start] != CollectionText.lineFeed { start += 1 }
+            while start < record.count, record[start] != CollectionTextCodec.lineFeed { start += 1 }
             guard start < record.count, max(elements, bytes) < Self.maxChunkSize else { return nil }
             start += 1
             chunks.append(Chunk(elements: elements, bytes: bytes, line: lowerBound..<start))

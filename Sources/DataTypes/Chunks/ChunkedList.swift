@@ -31,8 +31,8 @@ package struct ChunkedList: Sendable {
     /// network frame between nodes.
     static let maxLoadSize = 15 << 20
 
-    private static let tab = CollectionText.tab
-    private static let lineFeed = CollectionText.lineFeed
+    private static let tab = CollectionTextCodec.tab
+    private static let lineFeed = CollectionTextCodec.lineFeed
 
     /// Parses the record under a chunked list's own key, which holds the chunk index and the
     /// elements at both ends. Returns nil if it is malformed.
@@ -80,7 +80,7 @@ package struct ChunkedList: Sendable {
     }
 
     var count: Int {
-        CollectionText.count(head) + CollectionText.count(tail) + chunkTotals.elements
+        CollectionTextCodec.count(head) + CollectionTextCodec.count(tail) + chunkTotals.elements
     }
 
     var bytes: Int { head.count + tail.count + chunkTotals.bytes }
@@ -133,7 +133,7 @@ package struct ChunkedList: Sendable {
         while start < end, text[start] == tab {
             let name = text[(start + 1)...].prefix { $0 != tab && $0 != lineFeed }
             if !name.isEmpty { names.append(Array(name)) }
-            start = CollectionText.end(ofFirst: 1, in: text, from: name.endIndex)
+            start = CollectionTextCodec.end(ofFirst: 1, in: text, from: name.endIndex)
         }
         return names
     }
@@ -226,11 +226,11 @@ package struct ChunkedList: Sendable {
     ///
     /// - Returns: The number of elements that remain to be dropped.
     mutating func dropInline(_ count: Int, atHead: Bool) -> Int {
-        let available = CollectionText.count(atHead ? head : tail)
+        let available = CollectionTextCodec.count(atHead ? head : tail)
         if atHead {
-            head.removeSubrange(..<CollectionText.end(ofFirst: count, in: head))
+            head.removeSubrange(..<CollectionTextCodec.end(ofFirst: count, in: head))
         } else {
-            tail.removeSubrange(CollectionText.start(ofLast: count, in: tail)...)
+            tail.removeSubrange(CollectionTextCodec.start(ofLast: count, in: tail)...)
         }
         return max(0, count - available)
     }
@@ -253,9 +253,9 @@ package struct ChunkedList: Sendable {
     /// the start of `tail` if `atHead` is set, otherwise from the end of `head`.
     mutating func dropFromOppositeEnd(_ count: Int, atHead: Bool) {
         if atHead {
-            tail.removeSubrange(..<CollectionText.end(ofFirst: count, in: tail))
+            tail.removeSubrange(..<CollectionTextCodec.end(ofFirst: count, in: tail))
         } else {
-            head.removeSubrange(CollectionText.start(ofLast: count, in: head)...)
+            head.removeSubrange(CollectionTextCodec.start(ofLast: count, in: head)...)
         }
     }
 
@@ -313,19 +313,19 @@ package struct ChunkedList: Sendable {
         let inlineSize = size / 4
         if value.contentType == .list {
             let text = list.head
-            let end = CollectionText.end(ofAtLeast: inlineSize, in: text)
-            let start = CollectionText.start(ofAtLeast: inlineSize, in: text)
+            let end = CollectionTextCodec.end(ofAtLeast: inlineSize, in: text)
+            let start = CollectionTextCodec.start(ofAtLeast: inlineSize, in: text)
             guard end < start else { return nil }
             list.add(new.split(text[end..<start], to: size), atHead: true)
             (list.head, list.tail) = (Array(text[..<end]), Array(text[start...]))
         } else {
             if list.head.count > size + inlineSize {
-                let end = CollectionText.end(ofAtLeast: inlineSize, in: list.head)
+                let end = CollectionTextCodec.end(ofAtLeast: inlineSize, in: list.head)
                 list.add(new.split(list.head[end...], to: size), atHead: true)
                 list.head.removeSubrange(end...)
             }
             if list.tail.count > size + inlineSize {
-                let start = CollectionText.start(ofAtLeast: inlineSize, in: list.tail)
+                let start = CollectionTextCodec.start(ofAtLeast: inlineSize, in: list.tail)
                 list.add(new.split(list.tail[..<start], to: size), atHead: false)
                 list.tail.removeSubrange(..<start)
             }
@@ -364,18 +364,19 @@ package struct ChunkedList: Sendable {
             var rest = text
             var chunks: [Chunk] = []
             while !rest.isEmpty {
-                let chunk = Array(rest.prefix(CollectionText.end(ofAtMost: size, in: rest)))
+                let chunk = Array(rest.prefix(CollectionTextCodec.end(ofAtMost: size, in: rest)))
                 rest = rest.dropFirst(chunk.count)
                 guard let name = add(chunk, .chunk) else { return [] }
                 chunks.append(
-                    Chunk(name: name, elements: CollectionText.count(chunk), bytes: chunk.count))
+                    Chunk(
+                        name: name, elements: CollectionTextCodec.count(chunk), bytes: chunk.count))
             }
             return chunks
         }
     }
 }
 
-extension CollectionText {
+extension CollectionTextCodec {
     /// Returns the end of the shortest run of leading lines that has at least `bytes` bytes.
     fileprivate static func end(ofAtLeast bytes: Int, in text: [UInt8]) -> Int {
         var end = min(bytes, text.count)

@@ -9,7 +9,7 @@ import GrepvineDistCore
 struct ChunkedTable: Hashable, Sendable {
     /// The content type of the collection when it is not chunked.
     let type: ContentType
-    var byName: ChunkIndex<NameHashPosition>
+    var byName: ChunkIndex<NameHashSortKey>
     /// The chunks ordered by score. Empty unless the collection is a sorted set.
     var byScore = ChunkIndex<ScoredMember>()
 
@@ -22,11 +22,12 @@ struct ChunkedTable: Hashable, Sendable {
             return
         }
         let text = value.bytes
-        guard var start = text.firstIndex(of: CollectionText.lineFeed), (2..<12).contains(start),
+        guard var start = text.firstIndex(of: CollectionTextCodec.lineFeed),
+            (2..<12).contains(start),
             let count = Int64(decimal: Array(text[1..<start])), count >= 0
         else { return nil }
         start += 1
-        guard let byName = ChunkIndex<NameHashPosition>(text, from: &start, count: Int(count)),
+        guard let byName = ChunkIndex<NameHashSortKey>(text, from: &start, count: Int(count)),
             let byScore = ChunkIndex<ScoredMember>(text, from: &start), !byName.chunks.isEmpty,
             byScore.chunks.isEmpty == (value.contentType != .chunkedSortedSet)
         else { return nil }
@@ -91,7 +92,7 @@ struct ChunkedTable: Hashable, Sendable {
                 value.isLarger(than: size * 5 / 2)
             else { return nil }
             let text = value.bytes
-            guard text.last == CollectionText.lineFeed else { return nil }
+            guard text.last == CollectionTextCodec.lineFeed else { return nil }
             table = ChunkedTable(value.contentType, text)
         }
         let isNew = value.contentType != table.type.chunked
@@ -126,18 +127,18 @@ struct ChunkedTable: Hashable, Sendable {
         let removed = old.filter { after[$0.member] != $0.score }
         let added = new.filter { before[$0.member] != $0.score }
         for member in removed + added {
-            _ = byName.text(byName.index(of: NameHashPosition(member.member)), &loadedChunks)
+            _ = byName.text(byName.index(of: NameHashSortKey(member.member)), &loadedChunks)
             _ = byScore.text(byScore.index(of: member), &loadedChunks)
         }
         guard loadedChunks.missing.isEmpty else { return }
         for member in added where loadedChunks.missing.isEmpty {
-            set(member.member, to: CollectionText.encode([member.element]), &loadedChunks)
+            set(member.member, to: CollectionTextCodec.encode([member.element]), &loadedChunks)
             let index = byScore.index(of: member)
             var text = byScore.text(index, &loadedChunks)
-            let position = CollectionText.firstLine(in: text) {
-                ScoredMember(CollectionText.element($0)) < member
+            let position = CollectionTextCodec.firstLine(in: text) {
+                ScoredMember(CollectionTextCodec.element($0)) < member
             }
-            text.insert(contentsOf: CollectionText.encode([member.element]), at: position)
+            text.insert(contentsOf: CollectionTextCodec.encode([member.element]), at: position)
             byScore.set(index, to: text)
         }
         // Removing a member can empty its chunk, whose range then passes to the previous chunk.
@@ -146,10 +147,10 @@ struct ChunkedTable: Hashable, Sendable {
             if after[member.member] == nil { set(member.member, to: [], &loadedChunks) }
             let index = byScore.index(of: member)
             var text = byScore.text(index, &loadedChunks)
-            let start = CollectionText.firstLine(in: text) {
-                ScoredMember(CollectionText.element($0)) < member
+            let start = CollectionTextCodec.firstLine(in: text) {
+                ScoredMember(CollectionTextCodec.element($0)) < member
             }
-            text.removeSubrange(start..<CollectionText.end(ofFirst: 1, in: text, from: start))
+            text.removeSubrange(start..<CollectionTextCodec.end(ofFirst: 1, in: text, from: start))
             byScore.set(index, to: text)
         }
     }
@@ -157,9 +158,9 @@ struct ChunkedTable: Hashable, Sendable {
     /// Replaces an element's line in `byName`. An empty line removes the element.
     private mutating func set(_ name: [UInt8], to line: [UInt8], _ loadedChunks: inout LoadedChunks)
     {
-        let index = byName.index(of: NameHashPosition(name))
+        let index = byName.index(of: NameHashSortKey(name))
         var text = byName.text(index, &loadedChunks)
-        let old = CollectionText.line(of: name, in: text) ?? text.count..<text.count
+        let old = CollectionTextCodec.line(of: name, in: text) ?? text.count..<text.count
         text.replaceSubrange(old, with: line)
         byName.set(index, to: text)
     }
@@ -178,6 +179,6 @@ struct ChunkedTable: Hashable, Sendable {
         }
         guard loadedChunks.missing.isEmpty, !ranks.isEmpty else { return [] }
         let part = ranks.lowerBound - skipped..<ranks.upperBound - skipped
-        return Array(text[CollectionText.lines(at: part, in: text)])
+        return Array(text[CollectionTextCodec.lines(at: part, in: text)])
     }
 }

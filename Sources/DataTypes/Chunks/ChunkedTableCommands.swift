@@ -89,7 +89,7 @@ extension AtomicCommand {
         _ loadedChunks: inout LoadedChunks,
         _ context: Context
     ) -> CommandReply {
-        let positions = Set(names.map { table.byName.index(of: NameHashPosition($0)) }).sorted()
+        let positions = Set(names.map { table.byName.index(of: NameHashSortKey($0)) }).sorted()
         let old = positions.map { table.byName.text($0, &loadedChunks) }
         guard loadedChunks.missing.isEmpty else { return .null }
         let text = Array(old.joined())
@@ -101,12 +101,12 @@ extension AtomicCommand {
             table.byName.set(position, to: new)
             return reply
         }
-        let elements = Dictionary(grouping: CollectionText.decode(new)) {
-            table.byName.index(of: NameHashPosition($0))
+        let elements = Dictionary(grouping: CollectionTextCodec.decode(new)) {
+            table.byName.index(of: NameHashSortKey($0))
         }
         // Update in reverse order, because removing an empty chunk shifts the later indexes.
         for (position, old) in zip(positions, old).reversed() {
-            let new = CollectionText.encode(elements[position] ?? [])
+            let new = CollectionTextCodec.encode(elements[position] ?? [])
             if new != old { table.byName.set(position, to: new) }
         }
         return reply
@@ -117,14 +117,14 @@ extension AtomicCommand {
     private func scan(
         _ table: ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
     ) -> CommandReply {
-        let start = NameHashPosition(cursor: arguments.count > 1 ? arguments[1] : [])
+        let start = NameHashSortKey(cursor: arguments.count > 1 ? arguments[1] : [])
         let chunks = table.byName.chunks
         var (lines, count, index) = ([UInt8](), 0, start.map(table.byName.index(of:)) ?? 0)
         while index < chunks.count, count < 1 || count < scanCount {
             var text = table.byName.text(index, &loadedChunks)
             if let start, table.byName.lowerBound(index) < start {
-                let rest = CollectionText.decode(text).filter { NameHashPosition($0) >= start }
-                text = CollectionText.encode(rest)
+                let rest = CollectionTextCodec.decode(text).filter { NameHashSortKey($0) >= start }
+                text = CollectionTextCodec.encode(rest)
             }
             lines += text
             count += chunks[index].elements
@@ -173,7 +173,7 @@ extension AtomicCommand {
             var text = table.byName.text(index, &loadedChunks)
             guard loadedChunks.missing.isEmpty else { continue }
             for position in inChunk.reversed() {
-                let line = CollectionText.lines(
+                let line = CollectionTextCodec.lines(
                     at: position - start..<position - start + 1, in: text)
                 picked += text[line]
                 text.removeSubrange(line)

@@ -17,14 +17,15 @@ package struct CollectionLayout {
         }
     }
 
-    /// The maximum number of parts in one page. It bounds the work for a root whose sizes are false.
+    /// The maximum number of parts in one page. It bounds the work for a root whose sizes are
+    /// false.
     private static let maxPartsPerPage = 1024
 
     private let parts: [Part]
 
     /// Creates the layout from `root`, the record under a chunked collection's own key. Returns nil
     /// if that record is invalid.
-    package init?(_ root: CollectionRead.Root) {
+    package init?(_ root: CollectionPageRequest.Root) {
         let value = StoredValue(root.bytes, root.contentType)
         if let list = ChunkedList(of: value) {
             let chunks = list.chunks.map {
@@ -78,7 +79,7 @@ package struct CollectionLayout {
             case .inline(let text): bytes += text
             case .chunk(let name, let size, let droppedLines):
                 guard let text = chunk(name), !text.isEmpty, text.count == size else { return nil }
-                bytes += text[CollectionText.end(ofFirst: droppedLines, in: text)...]
+                bytes += text[CollectionTextCodec.end(ofFirst: droppedLines, in: text)...]
             }
         }
         let next = range.upperBound < parts.count ? range.upperBound : nil

@@ -17,7 +17,7 @@ struct CollectionElement: Hashable, Sendable {
 }
 
 /// Encodes and decodes the line-based text format in which collections are stored.
-enum CollectionText {
+enum CollectionTextCodec {
     static let tab = UInt8(ascii: "\t")
     static let lineFeed = UInt8(ascii: "\n")
     private static let backslash = UInt8(ascii: "\\")
@@ -151,10 +151,10 @@ extension AtomicCommand {
         return switch value.parsed {
         case .elements(let elements)?: elements
         case .members(let members)?: members.map(\.element)
-        case .edited(let lines)?: CollectionText.decode(lines.encoded)
-        case .stream(let stream)?: CollectionText.decode(stream.text)
-        case .table(let table)?: CollectionText.decode(table.text)
-        case nil: CollectionText.decode(value.bytes)
+        case .edited(let lines)?: CollectionTextCodec.decode(lines.encoded)
+        case .stream(let stream)?: CollectionTextCodec.decode(stream.text)
+        case .table(let table)?: CollectionTextCodec.decode(table.text)
+        case nil: CollectionTextCodec.decode(value.bytes)
         }
     }
 

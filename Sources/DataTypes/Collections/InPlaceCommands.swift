@@ -10,20 +10,20 @@ extension AtomicCommand {
         guard let type = value?.contentType else { return createCollection(&value, context) }
         guard type.isCollection else { return nil }
         if value?.isEdited == true, let reply = edit(&value, type, context) { return reply }
-        guard let text = value?.lines, text.last == CollectionText.lineFeed else { return nil }
+        guard let text = value?.lines, text.last == CollectionTextCodec.lineFeed else { return nil }
         switch type {
         case .list: return applyToList(&value, text, context)
         case .sortedSet: return applyToSortedSet(&value, text, context)
         case .set where name == "scard" && arguments.count == 1:
-            return .count(CollectionText.count(text))
+            return .count(CollectionTextCodec.count(text))
         default: break
         }
         guard let name = singleElement(of: type) else { return nil }
-        let line = CollectionText.line(of: name, in: text) ?? text.count..<text.count
+        let line = CollectionTextCodec.line(of: name, in: text) ?? text.count..<text.count
         return apply(to: line, of: text, in: &value, context)
     }
 
-    /// Applies one command of a batch to an `EditedCollection`, which records changed elements
+    /// Applies one command of a batch to an `CollectionEditOverlay`, which records changed elements
     /// without rewriting the collection's text. Returns nil if that is not possible.
     private func edit(
         _ value: inout StoredValue?, _ type: ContentType, _ context: Context
@@ -62,7 +62,7 @@ extension AtomicCommand {
                 (arguments[$0], AtomicCommand([arguments[0], arguments[$0], arguments[$0 + 1]]))
             }
         case (.sortedSet, "zadd")
-        where arguments.count % 2 == 1 && (try? ScoreUpdate(arguments)) != nil:
+        where arguments.count % 2 == 1 && (try? ZAddArguments(arguments)) != nil:
             stride(from: 1, to: arguments.count, by: 2).map {
                 (
                     arguments[$0 + 1],
@@ -129,14 +129,14 @@ extension AtomicCommand {
         _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
     ) -> CommandReply? {
         switch name {
-        case "llen" where arguments.count == 1: return .count(CollectionText.count(text))
+        case "llen" where arguments.count == 1: return .count(CollectionTextCodec.count(text))
         case "rpush" where arguments.count > 1, "rpushx" where arguments.count > 1,
             "lpush" where arguments.count > 1, "lpushx" where arguments.count > 1:
             let isAtHead = arguments[0][0] == UInt8(ascii: "l")
             let new = arguments.dropFirst().map { CollectionElement($0) }
-            let lines = CollectionText.encode(isAtHead ? new.reversed() : new)
+            let lines = CollectionTextCodec.encode(isAtHead ? new.reversed() : new)
             guard text.count + lines.count <= context.maxValueSize else { return nil }
-            let count = CollectionText.count(text) + new.count
+            let count = CollectionTextCodec.count(text) + new.count
             value?.edit { $0.insert(contentsOf: lines, at: isAtHead ? 0 : $0.count) }
             return .count(count)
         case "lpop", "rpop":
@@ -168,9 +168,9 @@ extension AtomicCommand {
         guard let first = Int64(decimal: arguments[argumentIndex]),
             let last = Int64(decimal: arguments[argumentIndex + 1])
         else { return nil }
-        let count = CollectionText.count(text)
+        let count = CollectionTextCodec.count(text)
         let positions = Self.clampedRange(first, last, of: count)
-        return CollectionText.lines(
+        return CollectionTextCodec.lines(
             at: isReversed
                 ? count - positions.upperBound..<count - positions.lowerBound : positions,
             in: text)
@@ -189,8 +189,8 @@ extension AtomicCommand {
         }
         let lines =
             atHead
-            ? 0..<CollectionText.end(ofFirst: count, in: text)
-            : CollectionText.start(ofLast: count, in: text)..<text.count
+            ? 0..<CollectionTextCodec.end(ofFirst: count, in: text)
+            : CollectionTextCodec.start(ofLast: count, in: text)..<text.count
         return apply(to: lines, of: text, in: &value, context)
     }
 }

@@ -64,7 +64,7 @@ extension TransactionContext {
         switch value?.contentType {
         case nil: elements = []
         case .list?, .set?, .sortedSet?:
-            elements = CollectionText.decode(value?.bytes ?? []).map(\.name)
+            elements = CollectionTextCodec.decode(value?.bytes ?? []).map(\.name)
         default: throw .wrongType
         }
         // Request all keys that the patterns refer to in one batch.
@@ -161,6 +161,6 @@ extension TransactionContext {
             return value?.contentType.isCollection == true ? nil : value?.bytes
         }
         guard value?.contentType == .hash else { return nil }
-        return CollectionText.decode(value?.bytes ?? []).first { $0.name == field }?.value
+        return CollectionTextCodec.decode(value?.bytes ?? []).first { $0.name == field }?.value
     }
 }

@@ -26,7 +26,7 @@ extension AtomicCommand {
         case ("lpush", 2...), ("lpushx", 2...), ("rpush", 2...), ("rpushx", 2...):
             let isAtHead = arguments[0][0] == UInt8(ascii: "l")
             let new = arguments.dropFirst().map { CollectionElement($0) }
-            let lines = CollectionText.encode(isAtHead ? new.reversed() : new)
+            let lines = CollectionTextCodec.encode(isAtHead ? new.reversed() : new)
             guard list.head.count + list.tail.count + lines.count <= context.maxValueSize else {
                 return .error(
                     "ERR the elements exceed the size limit (max-value-size); nothing was written")
@@ -68,7 +68,7 @@ extension AtomicCommand {
         _ count: Int, from list: inout ChunkedList, in value: inout StoredValue?, _ context: Context
     ) -> CommandReply {
         let atHead = name == "lpop"
-        while CollectionText.count(atHead ? list.head : list.tail) < count,
+        while CollectionTextCodec.count(atHead ? list.head : list.tail) < count,
             let chunk = list.chunk(atHead: atHead)
         {
             guard let text = value?.loadedChunks[chunk.name] else {
@@ -143,7 +143,7 @@ extension AtomicCommand {
             text += lines() ?? []
         }
 
-        take(CollectionText.count(list.head), list.head.count) { list.head }
+        take(CollectionTextCodec.count(list.head), list.head.count) { list.head }
         for chunk in list.chunks {
             take(chunk.elements, chunk.bytes) {
                 let lines = value?.loadedChunks[chunk.name]
@@ -151,7 +151,7 @@ extension AtomicCommand {
                 return lines
             }
         }
-        take(CollectionText.count(list.tail), list.tail.count) { list.tail }
+        take(CollectionTextCodec.count(list.tail), list.tail.count) { list.tail }
         guard bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(bytes) }
         guard missingChunks.isEmpty else {
             value?.missingChunks = missingChunks

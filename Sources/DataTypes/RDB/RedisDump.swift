@@ -41,7 +41,7 @@ struct RedisDump {
     /// Returns the DUMP payload for a value, or nil for a stream.
     static func encoded(_ value: StoredValue) -> [UInt8]? {
         var bytes = ByteWriter(capacity: value.bytes.count + 32)
-        let elements = value.contentType.isCollection ? CollectionText.decode(value.bytes) : []
+        let elements = value.contentType.isCollection ? CollectionTextCodec.decode(value.bytes) : []
         switch value.contentType {
         case .stream, .chunkedStream: return nil
         case .list, .set:
@@ -124,7 +124,7 @@ struct RedisDump {
     private func collection(_ elements: [CollectionElement], _ type: ContentType) -> StoredValue? {
         guard !elements.isEmpty else { return nil }
         guard type == .sortedSet else {
-            return StoredValue(CollectionText.encode(elements), type)
+            return StoredValue(CollectionTextCodec.encode(elements), type)
         }
         var value: StoredValue?
         var members: [ScoredMember] = []

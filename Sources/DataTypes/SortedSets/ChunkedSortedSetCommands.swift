@@ -13,7 +13,7 @@ extension AtomicCommand {
             return apply(
                 toMembers: Array(arguments.dropFirst()), of: &table, &loadedChunks, context)
         case "zadd", "zincrby":
-            let members = (try? ScoreUpdate(arguments))?.pairs.map(\.member) ?? []
+            let members = (try? ZAddArguments(arguments))?.pairs.map(\.member) ?? []
             return apply(toMembers: members, of: &table, &loadedChunks, context)
         case "zrank" where arguments.count > 1, "zrevrank" where arguments.count > 1:
             return rank(in: &table, &loadedChunks, context)
@@ -58,9 +58,9 @@ extension AtomicCommand {
         var old: [ScoredMember] = []
         for name in Set(names) {
             let text = table.byName.text(
-                table.byName.index(of: NameHashPosition(name)), &loadedChunks)
-            if let line = CollectionText.line(of: name, in: text) {
-                old.append(ScoredMember(CollectionText.element(text[line])))
+                table.byName.index(of: NameHashSortKey(name)), &loadedChunks)
+            if let line = CollectionTextCodec.line(of: name, in: text) {
+                old.append(ScoredMember(CollectionTextCodec.element(text[line])))
             }
         }
         guard loadedChunks.missing.isEmpty else { return .null }
@@ -75,21 +75,21 @@ extension AtomicCommand {
         in table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks, _ context: Context
     ) -> CommandReply {
         let name = arguments[1]
-        let named = table.byName.text(table.byName.index(of: NameHashPosition(name)), &loadedChunks)
+        let named = table.byName.text(table.byName.index(of: NameHashSortKey(name)), &loadedChunks)
         guard loadedChunks.missing.isEmpty else { return .null }
-        let line = CollectionText.line(of: name, in: named)
+        let line = CollectionTextCodec.line(of: name, in: named)
         var subset = line.map { StoredValue(Array(named[$0]), .sortedSet) }
         let reply = applyToAllElements(of: &subset, context)
         guard let line else { return reply }
-        let member = ScoredMember(CollectionText.element(named[line]))
+        let member = ScoredMember(CollectionTextCodec.element(named[line]))
         let index = table.byScore.index(of: member)
         let text = table.byScore.text(index, &loadedChunks)
-        let start = CollectionText.firstLine(in: text) {
-            ScoredMember(CollectionText.element($0)) < member
+        let start = CollectionTextCodec.firstLine(in: text) {
+            ScoredMember(CollectionTextCodec.element($0)) < member
         }
         let before =
             table.byScore.chunks[..<index].reduce(0) { $0 + $1.elements }
-            + CollectionText.count(Array(text[..<start]))
+            + CollectionTextCodec.count(Array(text[..<start]))
         let isReversed = self.name == "zrevrank"
         let rank = CommandReply.count(
             isReversed ? table.byScore.elements - 1 - before : before)
@@ -122,7 +122,7 @@ extension AtomicCommand {
         var subset = text.isEmpty ? nil : StoredValue(text, .sortedSet)
         let reply = AtomicCommand(arguments).apply(to: &subset, context)
         if subset?.bytes ?? [] != text {
-            let old = CollectionText.decode(text).map { ScoredMember($0) }
+            let old = CollectionTextCodec.decode(text).map { ScoredMember($0) }
             table.replace(old, by: (try? Self.members(subset)) ?? [], &loadedChunks)
         }
         return reply

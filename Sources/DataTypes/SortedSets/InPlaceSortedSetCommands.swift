@@ -7,17 +7,19 @@ extension AtomicCommand {
         _ value: inout StoredValue?, _ text: [UInt8], _ context: Context
     ) -> CommandReply? {
         switch name {
-        case "zcard" where arguments.count == 1: return .count(CollectionText.count(text))
+        case "zcard" where arguments.count == 1: return .count(CollectionTextCodec.count(text))
         case "zscore" where arguments.count == 2, "zrem" where arguments.count == 2:
-            guard let line = CollectionText.line(of: arguments[1], in: text) else {
+            guard let line = CollectionTextCodec.line(of: arguments[1], in: text) else {
                 return name == "zrem" ? .count(0) : .null
             }
             return apply(to: line, of: text, in: &value, context)
         case "zrank" where arguments.count == 2, "zrevrank" where arguments.count == 2:
-            guard let line = CollectionText.line(of: arguments[1], in: text) else { return .null }
+            guard let line = CollectionTextCodec.line(of: arguments[1], in: text) else {
+                return .null
+            }
             let isReversed = name == "zrevrank"
             let others = isReversed ? text[line.upperBound...] : text[..<line.lowerBound]
-            return .count(CollectionText.count(Array(others)))
+            return .count(CollectionTextCodec.count(Array(others)))
         case "zadd" where arguments.count > 2, "zincrby" where arguments.count == 3:
             return updateScoresInPlace(in: &value, text, context)
         case "zpopmin", "zpopmax":
@@ -64,12 +66,12 @@ extension AtomicCommand {
         guard let first = Self.scoreBound(arguments[isReversed ? 2 : 1]),
             let last = Self.scoreBound(arguments[isReversed ? 1 : 2])
         else { return nil }
-        let start = CollectionText.firstLine(in: text) { line in
-            let score = ScoredMember(CollectionText.element(line)).score
+        let start = CollectionTextCodec.firstLine(in: text) { line in
+            let score = ScoredMember(CollectionTextCodec.element(line)).score
             return score < first.value || !first.isInclusive && score == first.value
         }
-        let end = CollectionText.firstLine(in: text, from: start) { line in
-            let score = ScoredMember(CollectionText.element(line)).score
+        let end = CollectionTextCodec.firstLine(in: text, from: start) { line in
+            let score = ScoredMember(CollectionTextCodec.element(line)).score
             return score < last.value || last.isInclusive && score == last.value
         }
         return start..<end
@@ -91,18 +93,22 @@ extension AtomicCommand {
         guard maxCount >= 0 else { return lines }
         let part = Array(text[lines])
         return isReversed
-            ? lines.lowerBound + CollectionText.start(ofLast: maxCount, in: part)..<lines.upperBound
-            : lines.lowerBound..<lines.lowerBound + CollectionText.end(ofFirst: maxCount, in: part)
+            ? lines.lowerBound
+                + CollectionTextCodec.start(ofLast: maxCount, in: part)..<lines.upperBound
+            : lines.lowerBound..<lines.lowerBound
+                + CollectionTextCodec.end(ofFirst: maxCount, in: part)
     }
 
     /// Applies ZADD or ZINCRBY with at most 16 members directly to the text.
     private func updateScoresInPlace(
         in value: inout StoredValue?, _ text: [UInt8], _ context: Context
     ) -> CommandReply? {
-        guard let change = try? ScoreUpdate(arguments), change.pairs.count <= 16 else { return nil }
+        guard let change = try? ZAddArguments(arguments), change.pairs.count <= 16 else {
+            return nil
+        }
         let added = change.pairs.reduce(0) { $0 + 2 * $1.member.count + 32 }
         guard text.count + added <= context.maxValueSize else { return nil }
-        var tally = ScoreUpdate.Tally()
+        var tally = ZAddArguments.Tally()
         for pair in change.pairs {
             // Returning nil here leaves no partial update: only an increment can fail, and an
             // increment has just one score-member pair.
@@ -114,10 +120,10 @@ extension AtomicCommand {
             let member = ScoredMember(member: pair.member, score: score)
             value?.edit { text in
                 if let line = old.line { text.removeSubrange(line) }
-                let position = CollectionText.firstLine(in: text) {
-                    ScoredMember(CollectionText.element($0)) < member
+                let position = CollectionTextCodec.firstLine(in: text) {
+                    ScoredMember(CollectionTextCodec.element($0)) < member
                 }
-                text.insert(contentsOf: CollectionText.encode([member.element]), at: position)
+                text.insert(contentsOf: CollectionTextCodec.encode([member.element]), at: position)
             }
         }
         return change.reply(tally)
@@ -126,7 +132,7 @@ extension AtomicCommand {
     private func findMember(
         of member: [UInt8], in text: [UInt8]
     ) -> (line: Range<Int>?, score: Double?)? {
-        guard let line = CollectionText.line(of: member, in: text) else { return (nil, nil) }
-        return (line, ScoredMember(CollectionText.element(text[line])).score)
+        guard let line = CollectionTextCodec.line(of: member, in: text) else { return (nil, nil) }
+        return (line, ScoredMember(CollectionTextCodec.element(text[line])).score)
     }
 }

@@ -294,14 +294,14 @@ extension AtomicCommand {
     private static func updateScores(
         _ value: inout StoredValue?, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
-        let change = try ScoreUpdate(arguments.all)
+        let change = try ZAddArguments(arguments.all)
         var set = try members(value)
         let isBulk = change.pairs.count > 8
         var scores =
             isBulk
             ? Dictionary(set.map { ($0.member, $0.score) }, uniquingKeysWith: { first, _ in first })
             : [:]
-        var tally = ScoreUpdate.Tally()
+        var tally = ZAddArguments.Tally()
         for pair in change.pairs {
             let name = pair.member
             let old = isBulk ? scores[name] : set.first { $0.member == name }?.score

@@ -16,7 +16,7 @@ extension StreamValue {
 
     var isEmpty: Bool { lines.isEmpty && chunkIndex.chunks.isEmpty }
 
-    var count: Int { CollectionText.count(lines) + chunkIndex.elements - trimmedInFirstChunk }
+    var count: Int { CollectionTextCodec.count(lines) + chunkIndex.elements - trimmedInFirstChunk }
 
     /// The index of the stream's last part. A stream's parts are its chunks, followed by the newest
     /// entries, which are stored under the stream's own key.
@@ -25,7 +25,7 @@ extension StreamValue {
     /// Returns the number of entries in one part of the stream: a chunk or, for `lastPart`, the
     /// newest entries that are in no chunk.
     private func size(of part: Int) -> Int {
-        guard part < lastPart else { return CollectionText.count(lines) }
+        guard part < lastPart else { return CollectionTextCodec.count(lines) }
         return chunkIndex.chunks[part].elements - (part == 0 ? trimmedInFirstChunk : 0)
     }
 
@@ -40,7 +40,7 @@ extension StreamValue {
         guard part < lastPart else { return lines }
         let text = chunkIndex.text(part, &loadedChunks)
         guard part == 0, trimmedInFirstChunk > 0 else { return text }
-        return Array(text[CollectionText.end(ofFirst: trimmedInFirstChunk, in: text)...])
+        return Array(text[CollectionTextCodec.end(ofFirst: trimmedInFirstChunk, in: text)...])
     }
 
     private func text(of part: Int) throws(CommandFailure) -> [UInt8] {
@@ -80,31 +80,34 @@ extension StreamValue {
     var earliest: Entry? {
         get throws(CommandFailure) {
             let text = try text(of: 0)
-            return text.isEmpty ? nil : Entry(text[..<CollectionText.end(ofFirst: 1, in: text)])
+            return text.isEmpty
+                ? nil : Entry(text[..<CollectionTextCodec.end(ofFirst: 1, in: text)])
         }
     }
 
     var latest: Entry? {
         get throws(CommandFailure) {
             let text = try text(of: lines.isEmpty ? max(0, lastPart - 1) : lastPart)
-            return text.isEmpty ? nil : Entry(text[CollectionText.start(ofLast: 1, in: text)...])
+            return text.isEmpty
+                ? nil : Entry(text[CollectionTextCodec.start(ofLast: 1, in: text)...])
         }
     }
 
     private static func id(ofLine line: ArraySlice<UInt8>) -> StreamID {
-        StreamID(line.prefix { $0 != CollectionText.tab && $0 != CollectionText.lineFeed })
+        StreamID(
+            line.prefix { $0 != CollectionTextCodec.tab && $0 != CollectionTextCodec.lineFeed })
             ?? .lowest
     }
 
     /// Returns the offset of the first line whose ID is at least `id`.
     private static func offset(notBelow id: StreamID, in lines: [UInt8]) -> Int {
-        CollectionText.firstLine(in: lines) { Self.id(ofLine: $0) < id }
+        CollectionTextCodec.firstLine(in: lines) { Self.id(ofLine: $0) < id }
     }
 
     private static func line(of id: StreamID, in lines: [UInt8]) -> Range<Int>? {
         let start = offset(notBelow: id, in: lines)
         guard start < lines.count, Self.id(ofLine: lines[start...]) == id else { return nil }
-        return start..<CollectionText.end(ofFirst: 1, in: lines, from: start)
+        return start..<CollectionTextCodec.end(ofFirst: 1, in: lines, from: start)
     }
 
     func entry(_ id: StreamID) throws(CommandFailure) -> Entry? {
@@ -140,9 +143,9 @@ extension StreamValue {
             let remaining = limit - found.count
             let lines =
                 reversed
-                ? range[CollectionText.start(ofLast: remaining, in: range)...]
-                : range[..<CollectionText.end(ofFirst: remaining, in: range)]
-            let entries = lines.split(separator: CollectionText.lineFeed).map { Entry($0) }
+                ? range[CollectionTextCodec.start(ofLast: remaining, in: range)...]
+                : range[..<CollectionTextCodec.end(ofFirst: remaining, in: range)]
+            let entries = lines.split(separator: CollectionTextCodec.lineFeed).map { Entry($0) }
             found += reversed ? entries.reversed() : entries
         }
         guard bytes <= ChunkedList.maxLoadSize else {
@@ -163,7 +166,7 @@ extension StreamValue {
         let part = part(of: id)
         let text = try text(of: part)
         let preceding = Array(text[..<Self.offset(notBelow: id, in: text)])
-        return (0..<part).reduce(CollectionText.count(preceding)) { $0 + size(of: $1) }
+        return (0..<part).reduce(CollectionTextCodec.count(preceding)) { $0 + size(of: $1) }
     }
 
     /// Returns the number of entries with an ID greater than `id`.
@@ -194,7 +197,7 @@ extension StreamValue {
             trimmedInFirstChunk = 0
         }
         if chunkIndex.chunks.isEmpty {
-            lines.removeSubrange(..<CollectionText.end(ofFirst: remaining, in: lines))
+            lines.removeSubrange(..<CollectionTextCodec.end(ofFirst: remaining, in: lines))
         } else {
             trimmedInFirstChunk += remaining
         }
@@ -256,7 +259,7 @@ extension StreamValue {
         // chunks shrink the former but grow the latter, so the chunk size balances the two.
         let targetSize = max(size / 4, ChunkedTable.targetChunkSize(of: bytes))
         if stream.lines.count > (isUnchunked ? size * 5 / 2 : targetSize * 5 / 4) {
-            let start = CollectionText.start(ofAtLeast: targetSize / 4, in: stream.lines)
+            let start = CollectionTextCodec.start(ofAtLeast: targetSize / 4, in: stream.lines)
             if start > 0 {
                 stream.chunkIndex.append(Array(stream.lines[..<start]))
                 stream.lines.removeSubrange(..<start)
@@ -279,7 +282,7 @@ extension LoadedChunks {
     }
 }
 
-extension StreamID: ChunkPosition {
+extension StreamID: ChunkSortKey {
     init(_ element: CollectionElement) { self = StreamID(element.name) ?? .lowest }
 
     init(encoded: ArraySlice<UInt8>) { self = StreamID(encoded) ?? .lowest }

@@ -69,18 +69,18 @@ struct StreamValue: Hashable, Sendable {
 
         init(id: StreamID, fields: some Sequence<[UInt8]>) {
             self.id = id
-            text = CollectionText.encode(fields.map { CollectionElement($0) })
+            text = CollectionTextCodec.encode(fields.map { CollectionElement($0) })
         }
 
         init(_ line: ArraySlice<UInt8>) {
-            let element = CollectionText.element(line)
+            let element = CollectionTextCodec.element(line)
             id = StreamID(element.name) ?? .lowest
             text = element.value ?? []
         }
 
-        var line: [UInt8] { CollectionText.encode([CollectionElement(id.text, text)]) }
+        var line: [UInt8] { CollectionTextCodec.encode([CollectionElement(id.text, text)]) }
 
-        private var fields: [[UInt8]] { CollectionText.decode(text).map(\.name) }
+        private var fields: [[UInt8]] { CollectionTextCodec.decode(text).map(\.name) }
 
         var reply: CommandReply {
             .array([.bytes(id.text), .array(fields.map { .bytes($0) })])
@@ -146,8 +146,8 @@ struct StreamValue: Hashable, Sendable {
             return
         }
         var text = value.bytes
-        if !text.isEmpty, text.last != CollectionText.lineFeed {
-            text.append(CollectionText.lineFeed)
+        if !text.isEmpty, text.last != CollectionTextCodec.lineFeed {
+            text.append(CollectionTextCodec.lineFeed)
         }
         var start = 0
         if value.contentType == .chunkedStream {
@@ -157,8 +157,8 @@ struct StreamValue: Hashable, Sendable {
             loadedChunks.known = value.loadedChunks
         }
         while start < text.count, text[start] == UInt8(ascii: "@") {
-            let end = CollectionText.end(ofFirst: 1, in: text, from: start)
-            parseMetadata(CollectionText.element(text[start..<end]))
+            let end = CollectionTextCodec.end(ofFirst: 1, in: text, from: start)
+            parseMetadata(CollectionTextCodec.element(text[start..<end]))
             start = end
         }
         lines = Array(text[start...])
@@ -168,10 +168,11 @@ struct StreamValue: Hashable, Sendable {
     /// Parses the header line and the chunk index at the start of a chunked stream's record.
     /// Returns false if they are malformed.
     private mutating func parseChunkIndex(_ text: [UInt8], _ start: inout Int) -> Bool {
-        let end = CollectionText.end(ofFirst: 1, in: text)
-        let columns = text[..<end].dropLast().split(separator: CollectionText.tab)
+        let end = CollectionTextCodec.end(ofFirst: 1, in: text)
+        let columns = text[..<end].dropLast().split(separator: CollectionTextCodec.tab)
         let numbers = columns.compactMap { Int64(decimal: Array($0)) }
-        guard text.first == CollectionText.tab, numbers.count == 2, numbers.allSatisfy({ $0 >= 0 })
+        guard text.first == CollectionTextCodec.tab, numbers.count == 2,
+            numbers.allSatisfy({ $0 >= 0 })
         else { return false }
         start = end
         guard
@@ -210,7 +211,7 @@ struct StreamValue: Hashable, Sendable {
 
     /// The ID of the newest entry that is not in a chunk, or nil if there is no such entry.
     private var lastInlineID: StreamID? {
-        lines.isEmpty ? nil : Entry(lines[CollectionText.start(ofLast: 1, in: lines)...]).id
+        lines.isEmpty ? nil : Entry(lines[CollectionTextCodec.start(ofLast: 1, in: lines)...]).id
     }
 
     var text: [UInt8] {
@@ -223,10 +224,12 @@ struct StreamValue: Hashable, Sendable {
             elements.append(CollectionElement(Self.deletedLine, maxDeletedID.text))
         }
         elements += groups.map { CollectionElement(Self.groupLine, $0.text) }
-        guard !chunkIndex.chunks.isEmpty else { return CollectionText.encode(elements) + lines }
+        guard !chunkIndex.chunks.isEmpty else {
+            return CollectionTextCodec.encode(elements) + lines
+        }
         var text = Array("\t\(chunkIndex.chunks.count)\t\(trimmedInFirstChunk)\n".utf8)
         chunkIndex.write(to: &text)
-        return text + CollectionText.encode(elements) + lines
+        return text + CollectionTextCodec.encode(elements) + lines
     }
 
     /// Upper bound on the encoded size in bytes, assuming that every byte is escaped.
@@ -252,11 +255,11 @@ extension StreamValue.ConsumerGroup {
             CollectionElement(
                 $0.id.text, Array("\($0.deliveryTime) \($0.deliveryCount) ".utf8) + $0.consumer)
         }
-        return CollectionText.encode(elements)
+        return CollectionTextCodec.encode(elements)
     }
 
     fileprivate init?(_ text: [UInt8]) {
-        let elements = CollectionText.decode(text)
+        let elements = CollectionTextCodec.decode(text)
         guard let first = elements.first, let lastDeliveredID = StreamID(first.value ?? []) else {
             return nil
         }

@@ -148,7 +148,7 @@ extension TransactionContext {
     private static func scan(
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandReply {
-        guard let start = NameHashPosition(cursor: try arguments[1]) else {
+        guard let start = NameHashSortKey(cursor: try arguments[1]) else {
             throw CommandFailure(text: "ERR invalid cursor")
         }
         var pageSize = 1000
@@ -167,7 +167,7 @@ extension TransactionContext {
         }
         var found: [CommandReply] = []
         var keys = try transaction.keys(matching: pattern).map {
-            (position: NameHashPosition($0.bytes), key: $0)
+            (position: NameHashSortKey($0.bytes), key: $0)
         }
         .filter { $0.position >= start }
         keys.sort { $0 < $1 }

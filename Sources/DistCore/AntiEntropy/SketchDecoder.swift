@@ -15,7 +15,7 @@ package struct SketchDecoder: Sendable {
     private struct DecodedEntry {
         let entry: UInt64
         let isTheirs: Bool
-        var mapping: SymbolMapping
+        var mapping: CodedSymbolIndexGenerator
     }
 
     package init(_ entries: [UInt64]) { own = SketchEncoder(entries) }
@@ -54,7 +54,7 @@ package struct SketchDecoder: Sendable {
         decoded.append(
             DecodedEntry(
                 entry: symbol.sum, isTheirs: symbol.count == 1,
-                mapping: SymbolMapping(symbol.sum)))
+                mapping: CodedSymbolIndexGenerator(symbol.sum)))
         subtractDecoded(decoded.count - 1, before: symbols.count)
     }
 

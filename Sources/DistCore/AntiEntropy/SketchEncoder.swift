@@ -3,13 +3,13 @@
 /// be known in advance; decoding takes asymptotically 1.35 symbols per differing entry.
 package struct SketchEncoder: Sendable {
     package let entries: [UInt64]
-    private var mappings: [SymbolMapping]
+    private var mappings: [CodedSymbolIndexGenerator]
     package private(set) var symbols: [CodedSymbol] = []
 
     /// Creates an encoder for a set. The entries must be distinct and may be in any order.
     package init(_ entries: [UInt64]) {
         self.entries = entries
-        mappings = entries.map { SymbolMapping($0) }
+        mappings = entries.map { CodedSymbolIndexGenerator($0) }
     }
 
     /// Generates symbols until there are `count`. Each call visits every entry, so request symbols

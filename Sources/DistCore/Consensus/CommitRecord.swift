@@ -76,7 +76,7 @@ package struct CommitRecord: Hashable, Sendable {
             let origin = reader.readUInt64(),
             let id = ID(
                 packed: packed,
-                ballot: Version(clock: HybridClock(rawValue: clock), origin: origin))
+                ballot: Version(clock: HybridTimestamp(rawValue: clock), origin: origin))
         else { return nil }
         var records: [Record] = []
         while reader.remaining > 0 {

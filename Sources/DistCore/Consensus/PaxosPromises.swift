@@ -35,7 +35,7 @@ package struct PaxosPromises: Sendable {
 
     private var table: [KeyHash: Promise] = [:]
     /// The highest ballot ever promised, per hash bucket of keys.
-    private var highestBallots: [HybridClock] = []
+    private var highestBallots: [HybridTimestamp] = []
 
     private static let bucketCount = 1 << 10
 
@@ -68,7 +68,7 @@ package struct PaxosPromises: Sendable {
 
     private mutating func recordHighest(_ ballot: Version, of hash: KeyHash) {
         if highestBallots.isEmpty {
-            highestBallots = Array(repeating: HybridClock(rawValue: 0), count: Self.bucketCount)
+            highestBallots = Array(repeating: HybridTimestamp(rawValue: 0), count: Self.bucketCount)
         }
         let bucket = Self.bucket(of: hash)
         highestBallots[bucket] = max(highestBallots[bucket], ballot.clock)
@@ -132,7 +132,7 @@ package struct PaxosPromises: Sendable {
 
     /// The lowest ballot held by a transaction: a lower bound on the versions that open
     /// transactions may still write.
-    package var lowestTransactionBallot: HybridClock? {
+    package var lowestTransactionBallot: HybridTimestamp? {
         table.values.lazy.filter { $0.transaction != nil }.map(\.ballot.clock).min()
     }
 

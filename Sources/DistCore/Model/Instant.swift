@@ -54,7 +54,7 @@ public struct GrepvineTime: Hashable, Comparable, Sendable {
 
 /// The time of an event on both clocks: monotonic for timeouts, and wall clock for versions and
 /// expiry.
-package struct EventTime: Hashable, Sendable {
+package struct MonotonicAndWallTime: Hashable, Sendable {
     package let instant: Instant
     package let wall: WallTime
 

@@ -82,7 +82,7 @@ extension Record {
         self.init(
             key: Key(key.array),
             version: Version(
-                clock: HybridClock(
+                clock: HybridTimestamp(
                     rawValue: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.clock))),
                 origin: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.origin))),
             kind: flags & RecordLayout.isTombstone == 0 ? .value : .tombstone,

@@ -19,10 +19,10 @@ enum Placement {
         } else {
             let quotas = nodes.quotas(load: Array(repeating: 0, count: nodes.all.count))
             assignment = ReplicaAssignment(
-                nodes, table: WrapAroundLayout(nodes, quotas: quotas).table)
+                nodes, table: InitialReplicaPlacement(nodes, quotas: quotas).table)
         }
         let noPreference: [UInt16?] = Array(repeating: nil, count: Partition.count)
-        let owners = PreferredOwners(assignment, preferred: retained?.first ?? noPreference)
+        let owners = PreferredOwnerSelector(assignment, preferred: retained?.first ?? noPreference)
         return owners.table.map { UInt16(nodes.all[Int($0)].member) }
     }
 }

@@ -61,8 +61,8 @@ extension ReadCoordinator {
     /// The latest timestamp up to which all owners agreed on the data, as reported by in-sync
     /// replicas that lack the key. Versions at or below it were deleted and their tombstones purged
     /// (rule T4), although a replica that has just lost its data may still report one.
-    private var stablePoint: HybridClock {
-        var stablePoint = HybridClock(rawValue: 0)
+    private var stablePoint: HybridTimestamp {
+        var stablePoint = HybridTimestamp(rawValue: 0)
         for view in replicas where view.countsTowardsQuorum {
             if let reply = view.reply { stablePoint = max(stablePoint, reply.stablePoint) }
         }

@@ -25,7 +25,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     package var isRecovering: Bool
     /// For an absent key, the partition's stable point. All owners agreed on the data up to this
     /// timestamp, so any version at or below it was deleted and its tombstone purged (rule T4).
-    package private(set) var stablePoint = HybridClock(rawValue: 0)
+    package private(set) var stablePoint = HybridTimestamp(rawValue: 0)
 
     package init(
         version: Version, state: State, record: Record? = nil, isRecovering: Bool = false
@@ -37,7 +37,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     }
 
     package static func absent(
-        stablePoint: HybridClock = HybridClock(rawValue: 0), isRecovering: Bool = false
+        stablePoint: HybridTimestamp = HybridTimestamp(rawValue: 0), isRecovering: Bool = false
     ) -> ReplicaReadReply {
         var reply = ReplicaReadReply(version: .zero, state: .absent, isRecovering: isRecovering)
         reply.stablePoint = stablePoint
@@ -45,7 +45,7 @@ package struct ReplicaReadReply: Hashable, Sendable {
     }
 
     package static func evicted(
-        upTo clock: HybridClock, isRecovering: Bool = false
+        upTo clock: HybridTimestamp, isRecovering: Bool = false
     ) -> ReplicaReadReply {
         ReplicaReadReply(
             version: Version.upperBound(clock), state: .evicted,

@@ -15,7 +15,7 @@ extension WriteCoordinator {
         /// The version is at or below the replica's purge horizon, the timestamp up to which it may
         /// have purged tombstones (rule T2). `wasNeverHeld` is true if it certainly never held the
         /// version.
-        case belowHorizon(HybridClock, wasNeverHeld: Bool)
+        case belowHorizon(HybridTimestamp, wasNeverHeld: Bool)
         case notOwner(epoch: UInt64)
         case overloaded
         /// The replica has promised the key to a higher Paxos ballot (rule C2). Retry soon: the

@@ -1,4 +1,4 @@
-/// The reply to a `CollectionRead`: consecutive bytes of the collection's text.
+/// The reply to a `CollectionPageRequest`: consecutive bytes of the collection's text.
 package struct CollectionPage: Hashable, Sendable {
     /// Sent instead of a page if a chunk is missing or the key no longer holds a chunked
     /// collection.

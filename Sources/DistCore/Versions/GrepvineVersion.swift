@@ -4,21 +4,21 @@
 /// Versions are totally ordered, and each identifies exactly one value of a key. When replicas
 /// disagree, the higher version wins (last write wins).
 public struct GrepvineVersion: Hashable, Sendable {
-    package let clock: HybridClock
+    package let clock: HybridTimestamp
     /// A hash of the writer's node ID and boot epoch, so it is never reused after a restart that
     /// lost data.
     package let origin: UInt64
 
-    package init(clock: HybridClock, origin: UInt64) {
+    package init(clock: HybridTimestamp, origin: UInt64) {
         self.clock = clock
         self.origin = origin
     }
 
     /// The version of an absent key, which is lower than the version of any write.
-    public static let zero = GrepvineVersion(clock: HybridClock(rawValue: 0), origin: 0)
+    public static let zero = GrepvineVersion(clock: HybridTimestamp(rawValue: 0), origin: 0)
 
     /// An upper bound on all versions with a timestamp up to `clock`. No record has this version.
-    package static func upperBound(_ clock: HybridClock) -> Version {
+    package static func upperBound(_ clock: HybridTimestamp) -> Version {
         Version(clock: clock, origin: .max)
     }
 
@@ -31,7 +31,7 @@ public struct GrepvineVersion: Hashable, Sendable {
     package func successor(salt: UInt64) -> Version {
         let (next, overflow) = origin.addingReportingOverflow(2 + (salt >> 33) << 1)
         return overflow
-            ? Version(clock: HybridClock(rawValue: clock.rawValue + 1), origin: salt | 1)
+            ? Version(clock: HybridTimestamp(rawValue: clock.rawValue + 1), origin: salt | 1)
             : Version(clock: clock, origin: next | 1)
     }
 
@@ -59,13 +59,13 @@ extension Version {
         guard halves.count == 2, halves.allSatisfy({ $0.utf8.count == 16 && $0.first != "+" }),
             let clock = UInt64(halves[0], radix: 16), let origin = UInt64(halves[1], radix: 16)
         else { return nil }
-        self.init(clock: HybridClock(rawValue: clock), origin: origin)
+        self.init(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 }
 
 /// A hybrid logical clock timestamp: 48 bits of milliseconds since the Unix epoch and a 16-bit
 /// logical counter. The counter carries into the milliseconds instead of wrapping.
-package struct HybridClock: RawRepresentable, Hashable, Comparable, Sendable {
+package struct HybridTimestamp: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -77,7 +77,7 @@ package struct HybridClock: RawRepresentable, Hashable, Comparable, Sendable {
 
     package var wall: WallTime { WallTime(milliseconds: Int64(rawValue >> 16)) }
 
-    package static func < (left: HybridClock, right: HybridClock) -> Bool {
+    package static func < (left: HybridTimestamp, right: HybridTimestamp) -> Bool {
         left.rawValue < right.rawValue
     }
 }

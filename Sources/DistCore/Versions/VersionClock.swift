@@ -2,7 +2,7 @@
 /// and above every timestamp that it has generated or observed (rule V1).
 package struct VersionClock: Sendable {
     package private(set) var origin: UInt64
-    private var last = HybridClock(rawValue: 0)
+    private var last = HybridTimestamp(rawValue: 0)
     /// Number of timestamps rejected for being too far in the future (rule V3).
     package private(set) var rejectedCount: UInt64 = 0
 
@@ -15,7 +15,7 @@ package struct VersionClock: Sendable {
     package init(origin: UInt64) { self.origin = origin & ~1 }
 
     /// The highest timestamp generated or observed.
-    package var latest: HybridClock { last }
+    package var latest: HybridTimestamp { last }
 
     /// Sets the writer ID for all later versions, after the running node was given a new boot epoch
     /// (rule V2).
@@ -23,7 +23,7 @@ package struct VersionClock: Sendable {
 
     /// Returns a version above all that this clock has generated or observed.
     package mutating func next(at wall: WallTime) -> Version {
-        last = max(HybridClock(wall), HybridClock(rawValue: last.rawValue + 1))
+        last = max(HybridTimestamp(wall), HybridTimestamp(rawValue: last.rawValue + 1))
         return Version(clock: last, origin: origin)
     }
 
@@ -41,11 +41,11 @@ package struct VersionClock: Sendable {
 
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
     /// can be far ahead of the current time if all clocks once ran fast.
-    package mutating func advance(_ clock: HybridClock) { last = max(last, clock) }
+    package mutating func advance(_ clock: HybridTimestamp) { last = max(last, clock) }
 
     /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
     /// unchanged, if the timestamp is too far in the future.
-    package mutating func observe(_ clock: HybridClock, at wall: WallTime) -> Bool {
+    package mutating func observe(_ clock: HybridTimestamp, at wall: WallTime) -> Bool {
         guard clock > last else { return true }
         guard clock.wall - max(wall, last.wall) <= Self.tolerance else {
             rejectedCount += 1

@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// Reports that `owner` has missed writes in the given partitions. A coordinator sends it to that
 /// owner and, for partitions that the coordinator does not own, to the other owners.
-struct BehindMessage: DecodedMessage, Equatable {
+struct ReplicaBehindMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.behind
 
     var owner: NodeID
@@ -56,7 +56,7 @@ extension AntiEntropy {
             }
             for owner in recipients.keys.sorted() {
                 guard let partitions = recipients[owner] else { continue }
-                if context.send(BehindMessage(lagging, partitions), 0, to: owner) {
+                if context.send(ReplicaBehindMessage(lagging, partitions), 0, to: owner) {
                     unreportedLag[lagging]?.subtract(partitions)
                 }
             }
@@ -71,7 +71,7 @@ extension AntiEntropy {
     }
 
     mutating func handleBehind(
-        _ message: BehindMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ message: ReplicaBehindMessage, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard message.owner != context.id else {
             for partition in message.partitions.elements where context.isOwner(of: partition) {

@@ -60,7 +60,7 @@ extension AntiEntropy {
     ) {
         let id = ExchangeID(peer: peer, number: context.nextID())
         let salt = random.next()
-        let limit = HybridClock(
+        let limit = HybridTimestamp(
             context.now.wall + (.zero - context.configuration.repair.gracePeriod))
         let (entries, digest) = collectEntries(of: partitions, upTo: limit, salt: salt, replica)
         let deadline = context.now.instant + context.timeouts.operation
@@ -81,7 +81,7 @@ extension AntiEntropy {
     /// Returns a summary entry for each record of the partitions with a timestamp up to `limit`,
     /// sorted by entry ID, and the combined digest of these records.
     private func collectEntries(
-        of partitions: [Partition], upTo limit: HybridClock, salt: UInt64,
+        of partitions: [Partition], upTo limit: HybridTimestamp, salt: UInt64,
         _ replica: borrowing LocalReplica
     ) -> ([AntiEntropyEntry], PartitionDigest) {
         var entries: [AntiEntropyEntry] = []
@@ -149,7 +149,7 @@ extension AntiEntropy {
     /// clock tolerance, because an earlier write from a node with a fast clock can have a timestamp
     /// above `limit`.
     private func recordMatch(
-        _ partitions: [Partition], upTo limit: HybridClock, by peer: NodeID,
+        _ partitions: [Partition], upTo limit: HybridTimestamp, by peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard context.time.isKnown else { return }
@@ -250,12 +250,12 @@ extension AntiEntropy {
         if context.configuration.plantedBug == .absenceDeletes {
             deleteMissingOnPeer(ours, id, &replica)
         }
-        let offered = Array(ours.prefix(FetchMessage.maxEntries))
+        let offered = Array(ours.prefix(AntiEntropyFetchMessage.maxEntries))
         exchanges[id]?.decoder = nil
         exchanges[id]?.isOffering = !offered.isEmpty
         exchanges[id]?.isFetching = !theirs.isEmpty
         if !offered.isEmpty {
-            send(OfferMessage(offered), in: id, &context)
+            send(AntiEntropyOfferMessage(offered), in: id, &context)
         }
         if !theirs.isEmpty {
             let partitions = PartitionSet(exchanges[id]?.partitions ?? [])
@@ -286,7 +286,7 @@ extension AntiEntropy {
         snapshots[id] = nil
         fetches[id] = nil
         if exchange.peerMayHaveState {
-            send(FetchMessage.done, in: id, &context)
+            send(AntiEntropyFetchMessage.done, in: id, &context)
         }
         update(id.peer) { state in
             state.runningExchanges = max(0, state.runningExchanges - 1)

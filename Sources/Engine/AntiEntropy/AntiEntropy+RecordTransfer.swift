@@ -9,7 +9,7 @@ extension AntiEntropy {
         _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: ExchangeID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        fetches[id] = RecordFetch(
+        fetches[id] = AntiEntropyFetch(
             entryIDs: entryIDs, partitions: partitions,
             deadline: context.now.instant + context.timeouts.operation)
         fetchMore(isFirst: true, id, &context, replica)
@@ -42,12 +42,13 @@ extension AntiEntropy {
         _ id: ExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard var fetch = fetches[id] else { return }
-        var message = FetchMessage.next
+        var message = AntiEntropyFetchMessage.next
         if fetch.startsNewBatch {
             message = .first(
-                Array(fetch.entryIDs.prefix(FetchMessage.maxEntries)),
+                Array(fetch.entryIDs.prefix(AntiEntropyFetchMessage.maxEntries)),
                 HorizonList(fetch.partitions.elements, in: replica.horizons))
-            fetch.entryIDs.removeFirst(min(fetch.entryIDs.count, FetchMessage.maxEntries))
+            fetch.entryIDs.removeFirst(
+                min(fetch.entryIDs.count, AntiEntropyFetchMessage.maxEntries))
         }
         fetch.isRateLimited = false
         fetches[id] = fetch
@@ -57,7 +58,8 @@ extension AntiEntropy {
 
     /// Starts fetching the entries that the initiator of an exchange offers.
     mutating func handleOffer(
-        _ message: OfferMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ message: AntiEntropyOfferMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
         let id = ExchangeID(peer: peer, number: request)
@@ -69,7 +71,8 @@ extension AntiEntropy {
 
     /// Serves a page of records to the peer, or handles the end of its fetch or of the exchange.
     mutating func handleFetch(
-        _ message: FetchMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ message: AntiEntropyFetchMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         let id = ExchangeID(peer: peer, number: request)
@@ -98,12 +101,12 @@ extension AntiEntropy {
     }
 
     private mutating func sendPage(
-        _ status: FetchReplyMessage.Status, _ records: [UInt8], _ id: ExchangeID,
+        _ status: AntiEntropyFetchReplyMessage.Status, _ records: [UInt8], _ id: ExchangeID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         context.metrics.antiEntropy.sentBytes += UInt64(records.count)
         let horizons = HorizonList(snapshots[id]?.partitions.elements ?? [], in: replica.horizons)
-        let body = FetchReplyMessage(status, horizons).encoded(with: records)
+        let body = AntiEntropyFetchReplyMessage(status, horizons).encoded(with: records)
         _ = context.send(.fetchReply, id.number, body, to: id.peer)
     }
 
@@ -145,7 +148,7 @@ extension AntiEntropy {
     ) {
         let id = ExchangeID(peer: peer, number: request)
         guard let fetch = fetches[id], !fetch.isRateLimited,
-            let (message, records) = FetchReplyMessage.decode(body)
+            let (message, records) = AntiEntropyFetchReplyMessage.decode(body)
         else { return }
         rateLimiter.spend(records.count, now: context.now.instant)
         context.metrics.antiEntropy.receivedBytes += UInt64(records.count)
@@ -176,7 +179,7 @@ extension AntiEntropy {
         let result = fetches.removeValue(forKey: id)?.result ?? .unchanged
         guard exchanges[id] != nil else {
             // The peer initiated the exchange and is waiting for the result.
-            send(FetchMessage.ended(result), in: id, &context)
+            send(AntiEntropyFetchMessage.ended(result), in: id, &context)
             return
         }
         exchanges[id]?.result.combine(result)

@@ -11,7 +11,7 @@ struct AntiEntropy {
     var peerStates: [NodeID: AntiEntropyPeerState] = [:]
     var exchanges: [ExchangeID: AntiEntropyExchange] = [:]
     var snapshots: [ExchangeID: ExchangeSnapshot] = [:]
-    var fetches: [ExchangeID: RecordFetch] = [:]
+    var fetches: [ExchangeID: AntiEntropyFetch] = [:]
     /// For each owner that seems to have missed writes, the affected partitions that this node does
     /// not own and has not yet reported to their other owners.
     var unreportedLag: [NodeID: PartitionSet] = [:]

@@ -16,7 +16,7 @@ struct ExchangeID: Hashable, Comparable {
 struct AntiEntropyExchange {
     let partitions: [Partition]
     /// Only records with timestamps up to this limit are compared.
-    let limit: HybridClock
+    let limit: HybridTimestamp
     /// Decodes the peer's sketch; nil once the set difference is known.
     var decoder: SketchDecoder?
     /// Which record transfers are still in progress: this node fetching the records that it lacks,
@@ -24,7 +24,7 @@ struct AntiEntropyExchange {
     var isFetching = false
     var isOffering = false
     /// The combined result so far of the record transfers in both directions.
-    var result = FetchResult.unchanged
+    var result = AntiEntropyFetchResult.unchanged
     /// Whether the peer may hold state for this exchange, and so must be notified when it ends.
     var peerMayHaveState = true
     var deadline: Instant
@@ -95,7 +95,7 @@ struct ExchangeSnapshot {
 
 /// A paged transfer of records from a peer. The next page is requested once the previous one is
 /// merged and the bandwidth limit allows it.
-struct RecordFetch {
+struct AntiEntropyFetch {
     /// The entries that have not been requested yet.
     var entryIDs: [UInt64]
     let partitions: PartitionSet
@@ -103,6 +103,6 @@ struct RecordFetch {
     /// rate limiter.
     var startsNewBatch = true
     var isRateLimited = false
-    var result = FetchResult.unchanged
+    var result = AntiEntropyFetchResult.unchanged
     var deadline: Instant
 }

@@ -28,7 +28,7 @@ struct AntiEntropyPeerState {
     var requestedPartitions: [Partition] = []
     /// The number of exchanges running in this round, and the combined result of the finished ones.
     var runningExchanges = 0
-    var result = FetchResult.unchanged
+    var result = AntiEntropyFetchResult.unchanged
     /// The number of records that differed from the peer's when last counted or estimated, and the
     /// number of partitions over which they were counted.
     private(set) var lastEstimate = (differences: 1, partitions: 1)

@@ -9,13 +9,13 @@ import GrepvineTransport
 /// - `done` closes the exchange.
 /// - `ended` reports the result to the initiator after the sender has fetched the records offered
 ///   to it.
-enum FetchMessage: DecodedMessage, Equatable {
+enum AntiEntropyFetchMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.fetch
 
     case first([UInt64], HorizonList)
     case next
     case done
-    case ended(FetchResult)
+    case ended(AntiEntropyFetchResult)
 
     /// Maximum number of entries per request, which is 512 KiB of IDs.
     static let maxEntries = 65_536
@@ -47,7 +47,8 @@ enum FetchMessage: DecodedMessage, Equatable {
         case 1: self = .next
         case 2: self = .done
         case 3:
-            guard let result = reader.readUInt8().flatMap(FetchResult.init(rawValue:)) else {
+            guard let result = reader.readUInt8().flatMap(AntiEntropyFetchResult.init(rawValue:))
+            else {
                 return nil
             }
             self = .ended(result)
@@ -63,7 +64,7 @@ enum FetchMessage: DecodedMessage, Equatable {
 }
 
 /// The result of merging the records fetched in an anti-entropy exchange.
-enum FetchResult: UInt8 {
+enum AntiEntropyFetchResult: UInt8 {
     /// No fetched record was stored: this node had received them in the meantime, or cannot accept
     /// them yet.
     case unchanged = 0
@@ -73,14 +74,14 @@ enum FetchResult: UInt8 {
 
     /// Combines two results. `merged` takes precedence, because any progress justifies another
     /// comparison soon.
-    mutating func combine(_ other: FetchResult) {
+    mutating func combine(_ other: AntiEntropyFetchResult) {
         if other == .merged || self == .unchanged { self = other }
     }
 }
 
-/// Reply to `FetchMessage`: a status and the sender's purge horizons, followed by concatenated
-/// records in their storage encoding.
-struct FetchReplyMessage: PeerMessage {
+/// Reply to `AntiEntropyFetchMessage`: a status and the sender's purge horizons, followed by
+/// concatenated records in their storage encoding.
+struct AntiEntropyFetchReplyMessage: PeerMessage {
     static let kind = PeerMessageKind.fetchReply
 
     enum Status: UInt8 {
@@ -112,14 +113,14 @@ struct FetchReplyMessage: PeerMessage {
     /// here.
     static func decode(
         _ body: UnsafeRawBufferPointer
-    ) -> (message: FetchReplyMessage, records: UnsafeRawBufferPointer)? {
+    ) -> (message: AntiEntropyFetchReplyMessage, records: UnsafeRawBufferPointer)? {
         let prefix = Array(body.prefix(3 + Partition.count * HorizonList.entryBytes))
         var reader = ByteReader(prefix)
         guard let status = reader.readUInt8().flatMap(Status.init(rawValue:)),
             let horizons = HorizonList(reading: &reader)
         else { return nil }
         let records = UnsafeRawBufferPointer(rebasing: body[(prefix.count - reader.remaining)...])
-        return (FetchReplyMessage(status, horizons), records)
+        return (AntiEntropyFetchReplyMessage(status, horizons), records)
     }
 
     static func receive(
@@ -133,7 +134,7 @@ struct FetchReplyMessage: PeerMessage {
 
 /// Lists the IDs of entries that the sender has and the receiver lacks, so that the receiver can
 /// fetch them.
-struct OfferMessage: DecodedMessage, Equatable {
+struct AntiEntropyOfferMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.offer
 
     var entryIDs: [UInt64]

@@ -11,7 +11,7 @@ enum SketchMessage: DecodedMessage, Equatable {
     struct OpenRequest: Equatable {
         var partitions: [Partition]
         var salt: UInt64
-        var limit: HybridClock
+        var limit: HybridTimestamp
         /// The number of entries that the sender has, and their combined digest.
         var entryCount: UInt32
         var digest: PartitionDigest
@@ -52,7 +52,7 @@ enum SketchMessage: DecodedMessage, Equatable {
             else { return nil }
             self = .open(
                 OpenRequest(
-                    partitions: partitions, salt: salt, limit: HybridClock(rawValue: limit),
+                    partitions: partitions, salt: salt, limit: HybridTimestamp(rawValue: limit),
                     entryCount: entries, digest: digest, expectedDifferences: expectedDifferences))
         case 1:
             guard let count = reader.readUInt32() else { return nil }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// `forward`: carries an atomic command to the proposer for its key.
-struct ForwardMessage: DecodedMessage {
+struct ForwardCommandMessage: DecodedMessage {
     static let kind = PeerMessageKind.forward
 
     var command: AtomicCommand
@@ -27,7 +27,7 @@ struct ForwardMessage: DecodedMessage {
 }
 
 /// `forwardReply`: the proposer's response to a forwarded command, to be relayed to the client.
-struct ForwardReplyMessage: DecodedMessage {
+struct ForwardCommandReplyMessage: DecodedMessage {
     static let kind = PeerMessageKind.forwardReply
 
     var response: Response
@@ -53,7 +53,7 @@ struct ForwardReplyMessage: DecodedMessage {
     }
 }
 
-extension PromiseMessage: PeerMessage {
+extension PaxosPrepareMessage: PeerMessage {
     static let kind = PeerMessageKind.prepare
 
     static func receive(
@@ -94,10 +94,10 @@ struct PromiseReleaseMessage: DecodedMessage {
 
     init(_ ballot: Version, on key: Key) { (self.ballot, self.key) = (ballot, key) }
 
-    func encoded() -> [UInt8] { PromiseMessage(ballot).encoded(key: key.bytes) }
+    func encoded() -> [UInt8] { PaxosPrepareMessage(ballot).encoded(key: key.bytes) }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard let (promise, key) = PromiseMessage.decode(body) else { return nil }
+        guard let (promise, key) = PaxosPrepareMessage.decode(body) else { return nil }
         self.init(promise.ballot, on: Key(Array(key)))
     }
 

@@ -4,7 +4,7 @@ import GrepvineStorage
 
 /// The chunk reads and writes of one Paxos round on a chunked collection (design decisions 0048 and
 /// 0049).
-struct RoundChunkState {
+struct PaxosRoundChunkState {
     /// The result of the Paxos phase 1 read of the collection's main record, which lists its
     /// chunks. It is saved while the chunks are being loaded.
     var outcome: ReadCoordinator.Outcome?

@@ -25,7 +25,7 @@ extension AtomicCommands {
             return propose(queued, on: key, &context, &replica)
         }
         let requestID = context.nextID()
-        let message = ForwardMessage(command, on: key)
+        let message = ForwardCommandMessage(command, on: key)
         guard forwarded.count < context.limits.maxPendingOperations,
             context.send(
                 message, requestID, to: proposer, deadline: deadline, includesSendTime: true)
@@ -103,7 +103,8 @@ extension AtomicCommands {
                 "the command was forwarded to a node that does not own the key;"
                     + " nothing was written",
                 epoch: context.topology?.epoch)
-            _ = context.send(ForwardReplyMessage(.failure(failure)), header.requestID, to: peer)
+            _ = context.send(
+                ForwardCommandReplyMessage(.failure(failure)), header.requestID, to: peer)
             return
         }
         propose(queued, on: key, &context, &replica)

@@ -124,7 +124,7 @@ extension AtomicCommands {
         var replies: [CommandReply] = []
         for queued in batch {
             let command = queued.command
-            if let read = CollectionRead(command) {
+            if let read = CollectionPageRequest(command) {
                 // This collection read is concurrent with the other commands of the batch, so it
                 // may see the value from before any of them ran.
                 var source = before
@@ -319,7 +319,7 @@ extension AtomicCommands {
         case .client(let request): context.reply(response, to: request)
         case .clients(let requests): reply(response, toEachOf: requests, &context)
         case .peer(let peer, let requestID):
-            _ = context.send(ForwardReplyMessage(response), requestID, to: peer)
+            _ = context.send(ForwardCommandReplyMessage(response), requestID, to: peer)
         case .transactionRecovery(let transaction):
             handleCommitRecord(response, of: transaction, &context, &replica)
         case .orphanCheck(let collection):

@@ -19,7 +19,7 @@ struct AtomicCommands {
     /// Maps the request ID of each query in flight that asks replicas whether a forwarded command
     /// was applied to that command's key in `forwarded`.
     var outcomeQueries: [UInt64: UInt64] = [:]
-    var orphanChunks = OrphanChunks()
+    var orphanChunks = OrphanChunkCollector()
     var pinnedChunks = PinnedChunks()
 
     /// Whether any command or transaction is in flight, not counting blocked commands such as
@@ -64,7 +64,7 @@ struct AtomicCommands {
 
     /// The lowest ballot in use, which is a lower bound on the timestamps that this node's commands
     /// and transactions may still write.
-    var lowestBallot: HybridClock? {
+    var lowestBallot: HybridTimestamp? {
         let ballots =
             queues.values.compactMap(\.round?.ballot)
             + transactions.values.flatMap(\.ballots.values)
@@ -133,7 +133,7 @@ struct CommandQueue {
         /// The round's ballot; nil for a read-only round, which needs no promise.
         let ballot: Version?
         var replies: [CommandReply] = []
-        var chunks = RoundChunkState()
+        var chunks = PaxosRoundChunkState()
         var deadline: Instant { batch.map(\.deadline).max() ?? .start }
     }
 
@@ -161,7 +161,7 @@ struct ForwardedCommand {
     let proposer: NodeID
     let deadline: Instant
     /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
-    let forwardedAt: HybridClock
+    let forwardedAt: HybridTimestamp
     /// Progress in asking the replicas whether the command was applied; set once the proposer is
     /// presumed to have failed.
     var recovery: OutcomeRecovery?

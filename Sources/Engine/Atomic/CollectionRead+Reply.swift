@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 
 /// Reassembly of chunked collections for clients (design decision 0057).
-extension CollectionRead {
+extension CollectionPageRequest {
     /// The page size limit in bytes on a node that has spilled values to disk. Loading a spilled
     /// chunk blocks the event loop, so other clients get their turn between small pages.
     private static let maxDiskPageSize = 256 << 10
@@ -65,7 +65,8 @@ extension AtomicCommands {
     /// Builds the proposer's reply to a page request. If it returns the current root and more pages
     /// follow, the root's chunks are pinned so that the client can read those pages.
     mutating func reply(
-        to read: CollectionRead, on key: Key, from value: inout StoredValue?, _ version: Version,
+        to read: CollectionPageRequest, on key: Key, from value: inout StoredValue?,
+        _ version: Version,
         _ context: borrowing NodeContext
     ) -> CommandReply {
         let reply = read.reply(from: &value, version: version) {

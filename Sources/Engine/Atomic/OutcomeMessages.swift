@@ -12,7 +12,7 @@ struct OutcomeQuery: DecodedMessage, Equatable {
     var requestID: UInt64
     /// The sender's latest timestamp when it forwarded the command. The proposer's ballot is
     /// higher.
-    var forwardedAt: HybridClock
+    var forwardedAt: HybridTimestamp
     /// The version of the write that contains the command, if another replica has reported it.
     var version: Version?
     var key: Key
@@ -29,7 +29,7 @@ struct OutcomeQuery: DecodedMessage, Equatable {
         return body.bytes
     }
 
-    init(requestID: UInt64, forwardedAt: HybridClock, version: Version?, key: Key) {
+    init(requestID: UInt64, forwardedAt: HybridTimestamp, version: Version?, key: Key) {
         (self.requestID, self.forwardedAt, self.version, self.key) = (
             requestID, forwardedAt, version, key
         )
@@ -40,7 +40,7 @@ struct OutcomeQuery: DecodedMessage, Equatable {
             return nil
         }
         requestID = body.word(at: 0)
-        forwardedAt = HybridClock(rawValue: body.word(at: 8))
+        forwardedAt = HybridTimestamp(rawValue: body.word(at: 8))
         let reported = body.version(at: 16)
         version = reported == .zero ? nil : reported
         key = Key(Array(body[Self.headerSize...]))

@@ -27,7 +27,7 @@ struct ReplyCache {
 
     private struct Log {
         var bytes: [UInt8] = []
-        var newest = HybridClock(rawValue: 0)
+        var newest = HybridTimestamp(rawValue: 0)
     }
 
     /// Maximum size of one log, in bytes.
@@ -41,7 +41,7 @@ struct ReplyCache {
     /// When the newer of the cache's two reply buffers, `recent`, was started.
     private var lastRotation = Instant.start
     /// Replies with versions up to this timestamp may have been dropped.
-    private var droppedUpTo = HybridClock(rawValue: .max)
+    private var droppedUpTo = HybridTimestamp(rawValue: .max)
     /// Lookup table for the replies in the buffer `previous` and in the first `indexedBytes` of the
     /// buffer `recent`. It is built on the first query.
     private var table: [ForwardedCommandID: CachedReply]?
@@ -55,10 +55,10 @@ struct ReplyCache {
 
     /// Marks replies with versions up to `start` as possibly lost, because a previous boot of this
     /// node may have received them.
-    mutating func begin(after start: HybridClock) { droppedUpTo = start }
+    mutating func begin(after start: HybridTimestamp) { droppedUpTo = start }
 
     /// Whether the cache still has every reply that it received with a version above `timestamp`.
-    func isComplete(after timestamp: HybridClock) -> Bool { droppedUpTo <= timestamp }
+    func isComplete(after timestamp: HybridTimestamp) -> Bool { droppedUpTo <= timestamp }
 
     // MARK: Storing
 
@@ -109,7 +109,7 @@ struct ReplyCache {
         while let clock = reader.readUInt64(), let origin = reader.readUInt64(),
             let count = reader.readUInt32(), let replies = reader.read(count: Int(count))
         {
-            let version = Version(clock: HybridClock(rawValue: clock), origin: origin)
+            let version = Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
             for (id, response) in ForwardedReplies(replies) {
                 // A preempted proposer writes again with a higher ballot; keep the latest reply.
                 guard version >= table?[id]?.version ?? .zero else { continue }

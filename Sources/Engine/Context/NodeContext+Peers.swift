@@ -41,7 +41,8 @@ extension NodeContext {
             peers.all[index].isConnected || peers.all[index].isDialingBack
         else { return false }
         let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
-        let timestamp = includesSendTime ? max(clock.latest, HybridClock(now.wall)) : clock.latest
+        let timestamp =
+            includesSendTime ? max(clock.latest, HybridTimestamp(now.wall)) : clock.latest
         let header = FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
             clock: timestamp.rawValue, deadline: UInt32(clamping: remaining))
@@ -54,7 +55,7 @@ extension NodeContext {
     func age(of header: FrameHeader, from peer: NodeID) -> Duration {
         guard let peer = peers[peer], peer.protocolVersion >= ProtocolVersion.timestampedForwarding
         else { return .zero }
-        return max(.zero, now.wall - HybridClock(rawValue: header.clock).wall)
+        return max(.zero, now.wall - HybridTimestamp(rawValue: header.clock).wall)
     }
 
     /// Time since the last frame arrived from the peer.
@@ -82,7 +83,7 @@ extension NodeContext {
             peers.all[index].health.recordTimeout(at: now.instant)
         else { return }
         metrics.slowPeers += 1
-        warn(of: PeerWarning(peer: owner, name: "peer-slow"))
+        warn(of: PeerWarningKey(peer: owner, name: "peer-slow"))
         events.append(.peerUnresponsive(owner))
     }
 
@@ -107,7 +108,7 @@ extension NodeContext {
     /// Builds a frame header with the current topology epoch.
     ///
     /// - Parameter timestamp: The clock value to send; nil for the latest timestamp.
-    func header(of kind: PeerMessageKind, request: UInt64 = 0, timestamp: HybridClock? = nil)
+    func header(of kind: PeerMessageKind, request: UInt64 = 0, timestamp: HybridTimestamp? = nil)
         -> FrameHeader
     {
         FrameHeader(

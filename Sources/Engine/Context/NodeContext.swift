@@ -14,7 +14,7 @@ package struct NodeContext: ~Copyable {
 
     // Time.
     /// The time of the event that is being handled.
-    var now: EventTime
+    var now: MonotonicAndWallTime
     var clock: VersionClock
     /// The wall time that the members agree on.
     var time: ClusterTime
@@ -26,7 +26,7 @@ package struct NodeContext: ~Copyable {
 
     // The cluster.
     package var topology: Topology? { didSet { rebuildRoutes() } }
-    private(set) var routes = OwnerRoutes()
+    private(set) var routes = PartitionOwnerLookup()
     /// Whether this node is the cluster's only member and so serves every request locally.
     var isSoleOwner = false
     package var gossip: Membership
@@ -37,7 +37,7 @@ package struct NodeContext: ~Copyable {
     package var effects: [Effect] = []
     package var replies = ClientReplies()
     /// Notifications between components, until `Node.dispatchEvents` delivers them.
-    var events: [InternalEvent] = []
+    var events: [ComponentEvent] = []
     package var metrics = NodeMetrics()
     var warnings = WarningRateLimits()
 
@@ -51,7 +51,7 @@ package struct NodeContext: ~Copyable {
     ///   boot matches no request.
     init(
         configuration: NodeConfiguration, id: NodeID, bootEpoch: UInt64,
-        gossip: consuming Membership, firstID: UInt64, now: EventTime
+        gossip: consuming Membership, firstID: UInt64, now: MonotonicAndWallTime
     ) {
         self.configuration = configuration
         self.id = id
@@ -83,7 +83,7 @@ package struct NodeContext: ~Copyable {
 
     /// Rebuilds `routes`. Must be called whenever the topology or the peer table changes.
     mutating func rebuildRoutes() {
-        routes = topology.map { OwnerRoutes($0, own: id, peers) } ?? OwnerRoutes()
+        routes = topology.map { PartitionOwnerLookup($0, own: id, peers) } ?? PartitionOwnerLookup()
     }
 
     /// Whether each key has a single owner, whose reply satisfies every consistency level.
@@ -127,7 +127,7 @@ package struct NodeContext: ~Copyable {
     /// Asks the runtime to persist the node ID, boot epoch and topology before it sends anything.
     mutating func persist() {
         effects.append(
-            .persist(PersistentState(id: id, bootEpoch: bootEpoch, topology: topology)))
+            .persist(PersistedNodeState(id: id, bootEpoch: bootEpoch, topology: topology)))
     }
 
     /// Returns a new ID for a request, grep stream or search.

@@ -20,7 +20,7 @@ struct FastRead {
     private(set) var version: Version?
     /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
     /// matching versions.
-    var value: BufferedValues.Index?
+    var value: UnconfirmedReadValues.Index?
     /// Bit sets indexed by position in the key's owner list: the replicas that were queried, those
     /// queried for the value, and those that have replied.
     private(set) var queried: UInt16 = 0
@@ -75,7 +75,7 @@ struct FastRead {
 
 /// Values returned by other replicas, held until enough replicas confirm their version. They are
 /// stored outside `FastRead`, so that it stays cheap to copy.
-struct BufferedValues {
+struct UnconfirmedReadValues {
     typealias Index = Int32
 
     private var entries: [Entry?] = []

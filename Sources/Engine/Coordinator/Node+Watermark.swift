@@ -8,15 +8,15 @@ extension Node {
     /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject a hint below
     /// the purge horizon, and if one replica has already accepted it, anti-entropy copies it to the
     /// rest.
-    var watermark: HybridClock {
-        var lowest = max(context.clock.latest, HybridClock(context.now.wall))
+    var watermark: HybridTimestamp {
+        var lowest = max(context.clock.latest, HybridTimestamp(context.now.wall))
         let oldest = writes.fastPath.oldest.map { writes.fastPath[$0].version.clock }
         let timestamps = [
             oldest, writes.generalPath.lowestTimestamp, atomicCommands.lowestBallot,
             replica.promises.lowestTransactionBallot,
         ]
         for timestamp in timestamps.compactMap({ $0 }) {
-            lowest = min(lowest, HybridClock(rawValue: max(1, timestamp.rawValue) - 1))
+            lowest = min(lowest, HybridTimestamp(rawValue: max(1, timestamp.rawValue) - 1))
         }
         return lowest
     }

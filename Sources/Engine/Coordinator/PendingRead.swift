@@ -87,9 +87,9 @@ struct Mutation {
 
 extension PendingRead {
     /// The Paxos prepare message for this read; nil if the read has no ballot.
-    var promise: PromiseMessage? {
+    var promise: PaxosPrepareMessage? {
         var transaction: CommitRecord.ID?
         if case .transaction(_, let id) = purpose { transaction = id }
-        return ballot.map { PromiseMessage($0, for: transaction) }
+        return ballot.map { PaxosPrepareMessage($0, for: transaction) }
     }
 }

@@ -113,8 +113,8 @@ struct PendingWrites {
     /// The lowest timestamp of a new write that a replica may still lack; tombstone GC must stay
     /// below it. Read repairs and expiry changes are excluded: they carry old timestamps, and if GC
     /// has passed those, they are rejected or retried with a newer one.
-    var lowestTimestamp: HybridClock? {
-        var lowest: HybridClock?
+    var lowestTimestamp: HybridTimestamp? {
+        var lowest: HybridTimestamp?
         for write in table.values where write.hasFreshVersion {
             let timestamp = write.coordinator.version.clock
             lowest = min(lowest ?? timestamp, timestamp)

@@ -7,10 +7,10 @@ import GrepvineTransport
 struct ReadPath: ~Copyable {
     /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
     /// queried replicas reply and agree (design decision 0040).
-    var fastPath: InFlightQueue<FastRead>
+    var fastPath: FastPathRequestQueue<FastRead>
     /// A buffer that is reused for each batch of replies.
-    var spareBatch = FrameBatch()
-    var bufferedValues = BufferedValues()
+    var spareBatch = ReplicaPrefetchBatch()
+    var bufferedValues = UnconfirmedReadValues()
     /// The general-path reads in flight, by ID.
     var generalPath: [UInt64: PendingRead] = [:]
     /// Total size in bytes of the values that general-path reads hold or expect.
@@ -22,9 +22,9 @@ struct ReadPath: ~Copyable {
     var repairs: [ReadRepair: [UInt64]] = [:]
     var hedging: ReadHedging
 
-    /// - Parameter firstID: The start of the fast path's request IDs; see `InFlightQueue`.
+    /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
     init(firstID: UInt64, now: Instant) {
-        fastPath = InFlightQueue(first: firstID)
+        fastPath = FastPathRequestQueue(first: firstID)
         hedging = ReadHedging(startingAt: now)
     }
 

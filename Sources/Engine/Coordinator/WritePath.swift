@@ -7,14 +7,14 @@ import GrepvineTransport
 struct WritePath: ~Copyable {
     /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
     /// long as all replicas are reachable and accept it (design decision 0040).
-    var fastPath: InFlightQueue<FastWrite>
+    var fastPath: FastPathRequestQueue<FastWrite>
     /// A buffer that is reused for each batch of replies.
-    var spareBatch = FrameBatch()
+    var spareBatch = ReplicaPrefetchBatch()
     /// The general-path writes in flight.
     var generalPath = PendingWrites()
 
-    /// - Parameter firstID: The start of the fast path's request IDs; see `InFlightQueue`.
-    init(firstID: UInt64) { fastPath = InFlightQueue(first: firstID) }
+    /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.
+    init(firstID: UInt64) { fastPath = FastPathRequestQueue(first: firstID) }
 
     var count: Int { generalPath.count + fastPath.count }
 

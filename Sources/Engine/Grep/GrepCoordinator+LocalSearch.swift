@@ -112,7 +112,7 @@ extension GrepCoordinator {
     /// Sends a batch from the search thread to the coordinator, or buffers it until the coordinator
     /// requests it.
     mutating func onSearched(
-        _ report: SearchReport, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ report: SearchResultBatch, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         recordMetrics(report, &context)
         if let corrupt = report.corruptSegment { replica.salvage(corrupt, &context) }
@@ -124,7 +124,7 @@ extension GrepCoordinator {
         deliver(report, &context)
     }
 
-    private mutating func deliver(_ report: SearchReport, _ context: inout NodeContext) {
+    private mutating func deliver(_ report: SearchResultBatch, _ context: inout NodeContext) {
         guard let search = localSearches[report.id] else { return }
         var report = report
         // An oversized hit is always the last in its batch.
@@ -142,7 +142,7 @@ extension GrepCoordinator {
     }
 
     /// Adds a finished or cancelled search to the metrics.
-    private mutating func recordMetrics(_ report: SearchReport, _ context: inout NodeContext) {
+    private mutating func recordMetrics(_ report: SearchResultBatch, _ context: inout NodeContext) {
         guard report.state.isFinal || report.isCancelled else { return }
         if report.isCancelled { context.metrics.grep.searchesCancelled += 1 }
         if report.state == .byteLimitReached { context.metrics.grep.searchesOutOfBytes += 1 }

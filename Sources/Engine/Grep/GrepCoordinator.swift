@@ -16,7 +16,7 @@ package struct GrepCoordinator {
         /// yet.
         var isBatchRequested = true
         /// A batch that was produced before the coordinator requested it.
-        var prefetched: SearchReport?
+        var prefetched: SearchResultBatch?
         var lastUse: Instant
     }
 

@@ -28,7 +28,7 @@ extension SegmentIndexer {
     /// Attaches a finished index to its segment, or discards it if the segment was freed or memory
     /// is short.
     mutating func onIndexed(
-        _ report: IndexReport, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ report: IndexBuildResult, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         isBuilding = false
         if let corrupt = report.corruptSegment { replica.salvage(corrupt, &context) }

@@ -11,7 +11,7 @@ struct PendingFlush {
     var acknowledged: Set<NodeID> = []
     /// The timestamp to flush up to. Nil during phase one, which collects the members' clocks as an
     /// upper bound for all completed writes.
-    var limit: HybridClock?
+    var limit: HybridTimestamp?
     var deadline: Instant
 }
 
@@ -40,7 +40,7 @@ struct FlushCoordinator {
                 "a majority of replicas is unreachable for some keys; nothing was deleted"
             return context.reply(.failure(Failure(.unavailable, text)), to: request)
         }
-        let message = FlushMessage(HybridClock(rawValue: 0))
+        let message = FlushMessage(HybridTimestamp(rawValue: 0))
         for peer in others.sorted() {
             _ = context.send(message, flushID, to: peer, deadline: flush.deadline)
         }
@@ -70,8 +70,8 @@ struct FlushCoordinator {
         // Choose the timestamp to flush up to: later than all timestamps of the latest millisecond
         // seen, and unique to this flush.
         let latest =
-            max(context.clock.latest, HybridClock(context.now.wall)).wall + .milliseconds(1)
-        let limit = HybridClock(latest).partialLimit(round: flushID)
+            max(context.clock.latest, HybridTimestamp(context.now.wall)).wall + .milliseconds(1)
+        let limit = HybridTimestamp(latest).partialLimit(round: flushID)
         _ = context.clock.observe(limit, at: context.now.wall)
         flush.limit = limit
         (flush.waiting, flush.acknowledged) = (flush.acknowledged, [])
@@ -86,7 +86,8 @@ struct FlushCoordinator {
     /// Flushes the local replica, and acknowledges to `peer` (possibly this node) once the flush
     /// would survive a restart.
     private mutating func flushLocally(
-        upTo limit: HybridClock, _ flushID: UInt64, for peer: NodeID, _ context: inout NodeContext,
+        upTo limit: HybridTimestamp, _ flushID: UInt64, for peer: NodeID,
+        _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         if replica.flush(upTo: limit, flushID, for: peer, context) {

@@ -5,11 +5,11 @@ import GrepvineDistCore
 struct FlushMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.flush
 
-    var limit: HybridClock
+    var limit: HybridTimestamp
 
     func encoded() -> [UInt8] { WatermarkReplyMessage(limit).encoded() }
 
-    init(_ limit: HybridClock) { self.limit = limit }
+    init(_ limit: HybridTimestamp) { self.limit = limit }
 
     init?(decoding body: UnsafeRawBufferPointer) {
         guard let message = WatermarkReplyMessage(decoding: body) else { return nil }

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 
 /// The result of a keyspace query: a count of live keys (DBSIZE) or a page of keys (SCAN).
-package struct KeysPage: Hashable, Sendable {
+package struct KeyspaceQueryResult: Hashable, Sendable {
     package var count: UInt64 = 0
     package var keys: [Key] = []
     /// Where the next page starts; 0 after the last page. Between nodes it is a key hash in the
@@ -10,11 +10,11 @@ package struct KeysPage: Hashable, Sendable {
 
     /// The reply of an owner that is recovering or may have missed writes; the coordinator must try
     /// another owner.
-    package static let rejected = KeysPage(count: .max)
+    package static let rejected = KeyspaceQueryResult(count: .max)
 }
 
 /// Requests the number of live keys in a set of partitions, or a page of one partition's keys.
-struct KeysMessage: DecodedMessage, Equatable {
+struct KeyspaceQueryMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.keys
 
     enum Query: Equatable {
@@ -76,7 +76,7 @@ struct KeysMessage: DecodedMessage, Equatable {
     }
 }
 
-extension KeysPage: DecodedMessage {
+extension KeyspaceQueryResult: DecodedMessage {
     static let kind = PeerMessageKind.keysReply
 
     func encoded() -> [UInt8] {

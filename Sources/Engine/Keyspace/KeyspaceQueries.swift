@@ -11,7 +11,7 @@ package struct KeyspaceQueries {
         var waiting: [NodeID]
         /// The partition being scanned; nil for a count.
         var partition: Partition?
-        var page = KeysPage()
+        var page = KeyspaceQueryResult()
         /// The client's SCAN arguments; nil for a count.
         var scanRequest: ScanRequest?
         var attempt: RetryState
@@ -129,12 +129,13 @@ extension KeyspaceQueries {
     }
 
     private func sendQuery(
-        _ peer: NodeID, _ keysQuery: KeysMessage.Query, for query: inout Query, _ id: UInt64,
+        _ peer: NodeID, _ keysQuery: KeyspaceQueryMessage.Query, for query: inout Query,
+        _ id: UInt64,
         _ context: inout NodeContext
     ) {
         let allowsStale = query.attempt.allowsStale && context.supportsAllowsStale(peer)
         if context.send(
-            KeysMessage(keysQuery, allowsStale: allowsStale), id, to: peer,
+            KeyspaceQueryMessage(keysQuery, allowsStale: allowsStale), id, to: peer,
             deadline: query.attempt.deadline)
         {
             query.waiting.append(peer)
@@ -281,8 +282,8 @@ extension KeyspaceQueries {
     private func keys(
         from start: UInt64, _ scanRequest: ScanRequest, _ attempt: RetryState,
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) -> KeysPage {
-        var page = KeysPage()
+    ) -> KeyspaceQueryResult {
+        var page = KeyspaceQueryResult()
         var partition = KeyHash(bits: start).partition
         var resumeHash = addKeys(
             from: start, in: partition, limit: scanRequest.limit, kind: scanRequest.kind, to: &page,
@@ -308,7 +309,8 @@ extension KeyspaceQueries {
     /// the end of the partition.
     private func addKeys(
         from start: UInt64, in partition: Partition, limit: Int, kind: UInt8?,
-        to page: inout KeysPage, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        to page: inout KeyspaceQueryResult, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
     ) -> UInt64? {
         var bytes = 0
         return replica.store.scan(from: start, in: partition, limit: limit - page.keys.count) {
@@ -326,11 +328,12 @@ extension KeyspaceQueries {
     private static let maxPageBytes = 4 << 20
 
     mutating func onKeys(
-        _ message: KeysMessage, _ id: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ message: KeyspaceQueryMessage, _ id: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
         let allowsStale = message.allowsStale
-        var page = KeysPage.rejected
+        var page = KeyspaceQueryResult.rejected
         switch message.query {
         case .count(let partitions)
         where partitions.elements.allSatisfy({
@@ -350,8 +353,8 @@ extension KeyspaceQueries {
     private func keysForPeer(
         from cursor: UInt64, limit: Int, kind: UInt8?, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
-    ) -> KeysPage {
-        var page = KeysPage()
+    ) -> KeyspaceQueryResult {
+        var page = KeyspaceQueryResult()
         let partition = KeyHash(bits: cursor).partition
         let resumeHash = addKeys(
             from: cursor, in: partition, limit: min(limit, 10_000), kind: kind, to: &page, context,
@@ -365,7 +368,7 @@ extension KeyspaceQueries {
     }
 
     mutating func onKeysReply(
-        _ page: KeysPage, _ id: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ page: KeyspaceQueryResult, _ id: UInt64, from peer: NodeID, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
         guard var query = pending[id], query.waiting.contains(peer) else { return }

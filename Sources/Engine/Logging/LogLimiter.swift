@@ -31,7 +31,7 @@ struct LogLimiter<Subject: Hashable & Sendable>: Sendable {
 }
 
 /// Identifies a recurring warning about a peer, for rate limiting.
-struct PeerWarning: Hashable, Sendable {
+struct PeerWarningKey: Hashable, Sendable {
     let peer: NodeID
     /// The name of the log event.
     let name: String

@@ -15,7 +15,7 @@ extension NodeContext {
 
     /// Logs a rate-limited warning about a peer, with the number of occurrences suppressed since
     /// the last one.
-    mutating func warn(of warning: PeerWarning, _ reason: String? = nil) {
+    mutating func warn(of warning: PeerWarningKey, _ reason: String? = nil) {
         guard let suppressed = warnings.admit(warning, now: now.instant) else { return }
         var event = LogEvent(.warning, warning.name, ["peer": .text(name(of: warning.peer))])
         if let reason { event.fields.append(.init(name: "reason", value: .text(reason))) }

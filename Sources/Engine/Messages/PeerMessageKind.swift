@@ -96,36 +96,36 @@ extension PeerMessageKind {
         case .topology: TopologyMessage.self
         case .merkleCompare: MerkleCompareMessage.self
         case .merkleCompareReply: MerkleCompareReplyMessage.self
-        case .pull: PullMessage.self
-        case .pullReply: PullReplyMessage.self
+        case .pull: RecoveryPullMessage.self
+        case .pullReply: RecoveryPullReplyMessage.self
         case .sketch: SketchMessage.self
         case .sketchReply: SketchReplyMessage.self
-        case .fetch: FetchMessage.self
-        case .fetchReply: FetchReplyMessage.self
+        case .fetch: AntiEntropyFetchMessage.self
+        case .fetchReply: AntiEntropyFetchReplyMessage.self
         case .grepOpen: GrepOpenMessage.self
         case .grepNext: GrepNextMessage.self
         case .grepCancel: GrepCancelMessage.self
         case .grepBatch: GrepBatchMessage.self
-        case .keys: KeysMessage.self
-        case .keysReply: KeysPage.self
+        case .keys: KeyspaceQueryMessage.self
+        case .keysReply: KeyspaceQueryResult.self
         case .keyringState: KeyringStateMessage.self
         case .keyringOffer: KeyringOfferMessage.self
         case .membership: MembershipMessage.self
-        case .offer: OfferMessage.self
+        case .offer: AntiEntropyOfferMessage.self
         case .watermark: WatermarkMessage.self
         case .watermarkReply: WatermarkReplyMessage.self
         case .horizonPropose: HorizonProposeMessage.self
         case .horizonAck: HorizonAckMessage.self
         case .horizonStable: HorizonStableMessage.self
         case .evict: EvictMessage.self
-        case .behind: BehindMessage.self
+        case .behind: ReplicaBehindMessage.self
         case .clock: ClockMessage.self
         case .clockReply: ClockReplyMessage.self
-        case .prepare: PromiseMessage.self
+        case .prepare: PaxosPrepareMessage.self
         case .prepareRejected: PrepareRejectedMessage.self
         case .promiseRelease: PromiseReleaseMessage.self
-        case .forward: ForwardMessage.self
-        case .forwardReply: ForwardReplyMessage.self
+        case .forward: ForwardCommandMessage.self
+        case .forwardReply: ForwardCommandReplyMessage.self
         case .flush: FlushMessage.self
         case .flushReply: FlushReplyMessage.self
         case .publish: PublishMessage.self

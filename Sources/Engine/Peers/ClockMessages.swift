@@ -37,7 +37,7 @@ struct ClockReplyMessage: DecodedMessage, Equatable {
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.clockSync.onClockReply(
-            self, to: envelope.request, timestamp: HybridClock(rawValue: envelope.header.clock),
+            self, to: envelope.request, timestamp: HybridTimestamp(rawValue: envelope.header.clock),
             from: envelope.sender, &node.context, &node.replica)
     }
 }

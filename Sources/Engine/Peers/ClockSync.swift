@@ -55,7 +55,7 @@ extension ClockSync {
     }
 
     mutating func onClockReply(
-        _ message: ClockReplyMessage, to requestID: UInt64, timestamp: HybridClock,
+        _ message: ClockReplyMessage, to requestID: UInt64, timestamp: HybridTimestamp,
         from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {

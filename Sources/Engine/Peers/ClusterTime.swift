@@ -60,7 +60,7 @@ package struct ClusterTime: Sendable {
     /// knows it. Until then the node assigns no versions to client writes.
     package private(set) var isKnown = false
 
-    package init(at raw: EventTime) {
+    package init(at raw: MonotonicAndWallTime) {
         localOffset = Self.offset(raw.wall, raw.instant)
         (offset, anchor) = (localOffset, localOffset)
         startedAt = raw.instant
@@ -69,7 +69,7 @@ package struct ClusterTime: Sendable {
 
     /// Converts a reading of the local clocks to cluster time.
     @inline(__always)
-    package mutating func corrected(_ raw: EventTime) -> EventTime {
+    package mutating func corrected(_ raw: MonotonicAndWallTime) -> MonotonicAndWallTime {
         localOffset = Self.offset(raw.wall, raw.instant)
         latest = raw.instant
         if followsLocalClock {
@@ -77,7 +77,7 @@ package struct ClusterTime: Sendable {
             if followsLocalClock { offset = localOffset }
         }
         return followsLocalClock
-            ? raw : EventTime(instant: raw.instant, wall: clusterTime(at: raw.instant))
+            ? raw : MonotonicAndWallTime(instant: raw.instant, wall: clusterTime(at: raw.instant))
     }
 
     private func clusterTime(at instant: Instant) -> WallTime {

@@ -91,7 +91,7 @@ extension NodeContext {
 
     /// Logs that a peer rejected this node's handshake, with the peer's reason.
     package mutating func handshakeRejected(by peer: NodeID, _ failure: Failure) {
-        warn(of: PeerWarning(peer: peer, name: "rejected-by-peer"), failure.message)
+        warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }
 }
 

@@ -13,7 +13,7 @@ enum MetadataRecord: Hashable {
     case evictions
     /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
     /// cluster's clocks ran fast for a while (rule V3).
-    case clock(HybridClock)
+    case clock(HybridTimestamp)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
@@ -55,8 +55,8 @@ enum MetadataRecord: Hashable {
             else { return nil }
             self = .horizon(
                 HorizonTable.Entry(
-                    partition, horizon: horizon, reportedUpTo: HybridClock(rawValue: vouched),
-                    lastPartialRound: HybridClock(rawValue: joined)))
+                    partition, horizon: horizon, reportedUpTo: HybridTimestamp(rawValue: vouched),
+                    lastPartialRound: HybridTimestamp(rawValue: joined)))
         case 2:
             guard let ballot = reader.readVersion(), let key = reader.readRestOfKey() else {
                 return nil
@@ -74,7 +74,7 @@ enum MetadataRecord: Hashable {
             self = .evictions
         case 5:
             guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
-            self = .clock(HybridClock(rawValue: clock))
+            self = .clock(HybridTimestamp(rawValue: clock))
         default: return nil
         }
     }
@@ -90,7 +90,7 @@ extension ByteWriter {
 extension ByteReader {
     fileprivate mutating func readVersion() -> Version? {
         guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
-        return Version(clock: HybridClock(rawValue: clock), origin: origin)
+        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 
     fileprivate mutating func readRestOfKey() -> Key? {

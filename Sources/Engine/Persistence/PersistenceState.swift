@@ -8,7 +8,7 @@ struct PersistenceState {
     /// Whether every write and promise that the previous boot acknowledged was found on disk.
     private(set) var isIntact = false
     /// If `isIntact`, an upper bound on the timestamps that previous boots stored.
-    private(set) var restoredClock = HybridClock(rawValue: 0)
+    private(set) var restoredClock = HybridTimestamp(rawValue: 0)
     /// Whether the store has yet to start its history of overwritten versions after a restart,
     /// because the node does not know the cluster time.
     var lacksHistory = false
@@ -21,7 +21,7 @@ struct PersistenceState {
     /// then a restart would load the dropped records again.
     private var resets: [Partition: UInt64] = [:]
     /// The latest timestamp that was logged.
-    private var loggedClock = HybridClock(rawValue: 0)
+    private var loggedClock = HybridTimestamp(rawValue: 0)
     /// FLUSHALL requests whose replies wait until a checkpoint is on disk.
     private var flushes: [(number: UInt64, peer: NodeID, metadataSequence: UInt64)] = []
     /// `metadataSequence` at the last checkpoint, and whether the replica then had every write that
@@ -112,7 +112,7 @@ extension PersistenceState {
     }
 
     private mutating func restore(
-        _ record: MetadataRecord, _ latest: HybridClock, _ store: inout RecordStore,
+        _ record: MetadataRecord, _ latest: HybridTimestamp, _ store: inout RecordStore,
         _ horizons: inout HorizonTable, _ promises: inout PaxosPromises,
         _ context: inout NodeContext
     ) {

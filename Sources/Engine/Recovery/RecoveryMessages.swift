@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// Requests one page of a partition's records for recovery. If the digests match at the first page,
 /// the peer sends no records.
-struct PullMessage: DecodedMessage, Equatable {
+struct RecoveryPullMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.pull
 
     var partition: Partition
@@ -47,20 +47,20 @@ struct PullMessage: DecodedMessage, Equatable {
 /// The eviction history of one partition: key hashes, each with the timestamp up to which that key
 /// was evicted. Up to the timestamp `floor`, any key may have been evicted, listed or not.
 struct EvictionList {
-    var floor = HybridClock(rawValue: 0)
-    var entries: [(name: UInt64, clock: HybridClock)] = []
+    var floor = HybridTimestamp(rawValue: 0)
+    var entries: [(name: UInt64, clock: HybridTimestamp)] = []
 
-    var latest: HybridClock { entries.map(\.clock).reduce(floor, max) }
+    var latest: HybridTimestamp { entries.map(\.clock).reduce(floor, max) }
 
     static let entryBytes = 16
     static let maxEntries = 16_384
 }
 
-/// One page of a partition, in reply to `PullMessage`. The body is a 56-byte header, 16 bytes per
-/// eviction entry (final reply only), and the concatenated records in their storage encoding. In
-/// the header's second word, bit 0 means that another page follows and bit 1 that the sender is
-/// recovering.
-struct PullReplyMessage: PeerMessage {
+/// One page of a partition, in reply to `RecoveryPullMessage`. The body is a 56-byte header, 16
+/// bytes per eviction entry (final reply only), and the concatenated records in their storage
+/// encoding. In the header's second word, bit 0 means that another page follows and bit 1 that the
+/// sender is recovering.
+struct RecoveryPullReplyMessage: PeerMessage {
     static let kind = PeerMessageKind.pullReply
 
     /// Whether the digests matched, a page of records follows, or the sender does not own the
@@ -113,17 +113,17 @@ struct PullReplyMessage: PeerMessage {
     /// here.
     static func decode(
         _ body: UnsafeRawBufferPointer
-    ) -> (message: PullReplyMessage, records: UnsafeRawBufferPointer)? {
+    ) -> (message: RecoveryPullReplyMessage, records: UnsafeRawBufferPointer)? {
         guard body.count >= size, let status = Status(rawValue: body.word(at: 0)),
             body.word(at: 8) <= 3, body.word(at: 32) <= body.word(at: 24)
         else { return nil }
         let horizon = PurgeHorizon(
-            limit: HybridClock(rawValue: body.word(at: 24)),
-            stable: HybridClock(rawValue: body.word(at: 32)))
+            limit: HybridTimestamp(rawValue: body.word(at: 24)),
+            stable: HybridTimestamp(rawValue: body.word(at: 32)))
         let next = body.word(at: 8) & 1 == 1 ? body.word(at: 16) : nil
         guard let (evictions, end) = decode(evictions: body) else { return nil }
         return (
-            PullReplyMessage(
+            RecoveryPullReplyMessage(
                 status, next: next, isRecovering: body.word(at: 8) & 2 == 2, horizon: horizon,
                 evictions: evictions),
             UnsafeRawBufferPointer(rebasing: body[end...])
@@ -137,9 +137,9 @@ struct PullReplyMessage: PeerMessage {
         guard count <= EvictionList.maxEntries else { return nil }
         let end = size + Int(count) * EvictionList.entryBytes
         guard body.count >= end else { return nil }
-        var list = EvictionList(floor: HybridClock(rawValue: body.word(at: 40)))
+        var list = EvictionList(floor: HybridTimestamp(rawValue: body.word(at: 40)))
         for offset in stride(from: size, to: end, by: EvictionList.entryBytes) {
-            let clock = HybridClock(rawValue: body.word(at: offset + 8))
+            let clock = HybridTimestamp(rawValue: body.word(at: offset + 8))
             list.entries.append((body.word(at: offset), clock))
         }
         return (list, end)

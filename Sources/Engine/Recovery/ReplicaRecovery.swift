@@ -164,7 +164,7 @@ extension ReplicaRecovery {
         pull.deadline = context.now.instant + context.timeouts.retry
         active[id] = pull
         context.timers.add(.pull(id), due: pull.deadline)
-        let message = PullMessage(
+        let message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor,
             digest: replica.store.digest(of: pull.partition),
             horizon: replica.horizons[pull.partition]
@@ -188,11 +188,12 @@ extension ReplicaRecovery {
 
     /// Serves one page of a partition to a recovering peer.
     mutating func handlePull(
-        _ message: PullMessage, _ request: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ message: RecoveryPullMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         guard context.isOwner(of: message.partition) else {
-            let body = PullReplyMessage(.notOwner, horizon: .none).encoded()
+            let body = RecoveryPullReplyMessage(.notOwner, horizon: .none).encoded()
             _ = context.send(.pullReply, request, body, to: peer)
             return
         }
@@ -210,7 +211,7 @@ extension ReplicaRecovery {
         let horizon = replica.horizons[message.partition]
         let isRecovering = replica.state(of: message.partition, context).isRecovering
         if message.cursor == 0, replica.store.digest(of: message.partition) == message.digest {
-            let body = PullReplyMessage(
+            let body = RecoveryPullReplyMessage(
                 .equal, isRecovering: isRecovering, horizon: horizon,
                 evictions: evictions(of: message.partition, replica)
             ).encoded()
@@ -238,7 +239,7 @@ extension ReplicaRecovery {
         }
         replica.dropCorrupt(corrupt, &context)
         context.metrics.syncBytes += UInt64(records.count)
-        let body = PullReplyMessage(
+        let body = RecoveryPullReplyMessage(
             .page, next: next, isRecovering: isRecovering, horizon: horizon,
             evictions: next == nil ? evictions(of: message.partition, replica) : EvictionList()
         ).encoded(with: records)
@@ -259,7 +260,7 @@ extension ReplicaRecovery {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var pull = active[id], pull.peer == peer,
-            let (message, records) = PullReplyMessage.decode(body)
+            let (message, records) = RecoveryPullReplyMessage.decode(body)
         else { return }
         active[id] = nil
         if message.status != .notOwner {
@@ -298,7 +299,8 @@ extension ReplicaRecovery {
 
     /// Merges the peer's eviction history, which arrives with the last page.
     private mutating func mergeEvictionHistory(
-        _ message: PullReplyMessage, _ pull: inout PartitionPull, _ context: inout NodeContext,
+        _ message: RecoveryPullReplyMessage, _ pull: inout PartitionPull,
+        _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         guard context.clock.observe(message.evictions.latest, at: context.now.wall) else {

@@ -67,7 +67,8 @@ package struct DirectClientHandler {
     ) -> Progress {
         var batch = replica.spareBatch.take()
         defer { replica.spareBatch = batch }
-        guard batch.append(records: body, maxItems: ClientBatch.maxItems, for: replica.store)
+        guard
+            batch.append(records: body, maxItems: ClientRequestBatcher.maxItems, for: replica.store)
         else { return .invalid }
         let timestamp = context.clockForClients
         for index in batch.indices {
@@ -96,7 +97,7 @@ package struct DirectClientHandler {
         defer { replica.spareBatch = batch }
         guard
             batch.append(
-                keys: body, wantingValues: wantingValues, maxItems: ClientBatch.maxItems,
+                keys: body, wantingValues: wantingValues, maxItems: ClientRequestBatcher.maxItems,
                 for: replica.store)
         else { return .invalid }
         let (timestamp, limit) = (context.clockForClients, output.count + Self.maxReplyBytes)
@@ -144,12 +145,12 @@ extension NodeContext {
     /// ahead (rule V3).
     @discardableResult
     package mutating func observe(_ timestamp: UInt64) -> Bool {
-        clock.observe(HybridClock(rawValue: timestamp), at: now.wall)
+        clock.observe(HybridTimestamp(rawValue: timestamp), at: now.wall)
     }
 
     /// The clock value sent to clients: the highest timestamp that this node has assigned or seen,
     /// or the current time if that is later.
-    package var clockForClients: HybridClock { max(clock.latest, HybridClock(now.wall)) }
+    package var clockForClients: HybridTimestamp { max(clock.latest, HybridTimestamp(now.wall)) }
 }
 
 extension Node {

@@ -70,7 +70,7 @@ extension LocalReplica {
     @inline(__always)
     mutating func appendBatchedReply(
         _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
-        timestamp: HybridClock, to outbox: Outbox, _ context: inout NodeContext
+        timestamp: HybridTimestamp, to outbox: Outbox, _ context: inout NodeContext
     ) -> ReplicaReadReply.State? {
         guard context.isOwner(of: hash.partition) else { return nil }
         // Avoid loading a value from disk that is too large for a batched reply.

@@ -8,7 +8,7 @@ extension LocalReplica {
     /// Advances the node's current time to `next`. A node wakes ten times a second, so a jump that
     /// is long enough for peers to retry their requests means that the process was paused and may
     /// have missed writes.
-    mutating func advance(to next: EventTime, _ context: inout NodeContext) {
+    mutating func advance(to next: MonotonicAndWallTime, _ context: inout NodeContext) {
         guard next != context.now else { return }
         let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))
         let wasPaused = next.instant - context.now.instant >= threshold

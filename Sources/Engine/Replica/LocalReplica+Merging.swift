@@ -70,7 +70,7 @@ extension LocalReplica {
     /// Returns the reply to a write that is rejected as too old: its timestamp is at or below
     /// `limit`, up to which tombstones may have been purged or the key may have been evicted.
     func belowLimitReply(
-        _ record: RecordView, upTo limit: HybridClock, _ context: borrowing NodeContext
+        _ record: RecordView, upTo limit: HybridTimestamp, _ context: borrowing NodeContext
     )
         -> WriteCoordinator.Reply
     {

@@ -9,7 +9,7 @@ extension LocalReplica {
     /// fencing token. A recovering replica or a non-owner returns true without promising, because
     /// its read reply does not count.
     mutating func handlePrepare(
-        _ promise: PromiseMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
+        _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
         _ context: inout NodeContext
     ) -> Bool {
         let ballot = promise.ballot

@@ -25,7 +25,7 @@ package struct LocalReplica: ~Copyable {
     /// the proposer fails (rule C6).
     var replyCache: ReplyCache
     /// A buffer that is reused for each batched frame.
-    var spareBatch = FrameBatch()
+    var spareBatch = ReplicaPrefetchBatch()
 
     /// Always nil. Works around very slow compilation; see `NodeContext.forceAddressOnly`.
     private let forceAddressOnly: (any Sendable)? = nil
@@ -119,7 +119,7 @@ extension LocalReplica {
 
     /// Merges a record that anti-entropy or recovery copied from another owner.
     mutating func merge(
-        copy record: RecordView, from sender: PurgeHorizon, _ merged: inout CopyMergeResult,
+        copy record: RecordView, from sender: PurgeHorizon, _ merged: inout RepairMergeResult,
         _ context: inout NodeContext
     ) {
         guard horizons.admits(record.clock, of: record.partition, from: sender) else {
@@ -169,7 +169,7 @@ extension LocalReplica {
     }
 
     /// Sets the keys that blocked clients wait for, as in BLPOP. A write to one of them raises
-    /// `InternalEvent.awaitedKeyWritten`.
+    /// `ComponentEvent.awaitedKeyWritten`.
     mutating func watchBlockedKeys(_ keys: Set<KeyHash>) { blockedKeys = keys }
 
     mutating func watchBlockedKeys(also keys: Set<KeyHash>) { blockedKeys.formUnion(keys) }
@@ -185,7 +185,7 @@ extension LocalReplica {
     /// - Returns: false if only the horizon moved.
     @discardableResult
     mutating func reset(
-        _ partition: Partition, upTo limit: HybridClock, evenIfEmpty: Bool = true
+        _ partition: Partition, upTo limit: HybridTimestamp, evenIfEmpty: Bool = true
     ) -> Bool {
         horizons.reset(partition, above: limit)
         guard store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
@@ -196,10 +196,10 @@ extension LocalReplica {
 
     /// Drops the records of all owned partitions up to `limit`, for FLUSHALL.
     ///
-    /// - Returns: true if the flush is complete. Otherwise `InternalEvent.flushPersisted` follows
+    /// - Returns: true if the flush is complete. Otherwise `ComponentEvent.flushPersisted` follows
     ///   when the next checkpoint is on disk.
     mutating func flush(
-        upTo limit: HybridClock, _ number: UInt64, for peer: NodeID,
+        upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID,
         _ context: borrowing NodeContext
     ) -> Bool {
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
@@ -212,7 +212,7 @@ extension LocalReplica {
 
     /// Joins a round of tombstone GC: rejects writes with timestamps up to `limit` from now on,
     /// then returns the digest of the records up to `limit`.
-    mutating func joinPurgeRound(for partition: Partition, upTo limit: HybridClock)
+    mutating func joinPurgeRound(for partition: Partition, upTo limit: HybridTimestamp)
         -> PartitionDigest
     {
         horizons.joinRound(partition, upTo: limit)
@@ -220,13 +220,13 @@ extension LocalReplica {
     }
 
     /// Rejects writes up to `limit` from now on, which is always safe.
-    mutating func raiseHorizon(of partition: Partition, to limit: HybridClock) {
+    mutating func raiseHorizon(of partition: Partition, to limit: HybridTimestamp) {
         horizons.raise(partition, to: limit)
     }
 
     /// Purges the tombstones with timestamps up to `limit` and returns their number; nil if this
     /// replica did not take part in the tombstone GC round in which the owners agreed on `limit`.
-    mutating func purge(_ partition: Partition, upTo limit: HybridClock) -> Int? {
+    mutating func purge(_ partition: Partition, upTo limit: HybridTimestamp) -> Int? {
         horizons.markStable(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
     }
 
@@ -240,7 +240,8 @@ extension LocalReplica {
     /// Makes a Paxos promise and appends it to the write-ahead log. Returns false if a higher
     /// ballot was promised or the log is full.
     mutating func recordPromise(
-        _ promise: PromiseMessage, on key: Key, _ hash: KeyHash, _ context: borrowing NodeContext
+        _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash,
+        _ context: borrowing NodeContext
     ) -> Bool {
         let (ballot, transaction) = (promise.ballot, promise.transaction)
         guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
@@ -351,7 +352,7 @@ extension LocalReplica {
 
     mutating func takeNewChunks() -> [Key] { store.takeNewChunks() }
 
-    mutating func takeUpcomingPage() -> UpcomingHugePage? { store.takeUpcomingPage() }
+    mutating func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
 }
 
 // Persistence.
@@ -395,17 +396,19 @@ extension LocalReplica {
     mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
         if persistence.isIntact { return startHistory(after: persistence.restoredClock) }
         persistence.lacksHistory = !context.time.isKnown
-        guard context.time.isKnown else { return startHistory(after: HybridClock(rawValue: .max)) }
+        guard context.time.isKnown else {
+            return startHistory(after: HybridTimestamp(rawValue: .max))
+        }
         // `context.now` may still come from a local clock that was just found to be wrong.
         var time = context.time
         let present = max(time.corrected(context.now).wall, context.clock.latest.wall)
-        startHistory(after: HybridClock(present + VersionClock.tolerance))
+        startHistory(after: HybridTimestamp(present + VersionClock.tolerance))
     }
 
     /// Starts two histories that other nodes may query: the versions that were overwritten here,
     /// and the replies to forwarded atomic commands. Both are incomplete for timestamps up to
     /// `start`.
-    mutating func startHistory(after start: HybridClock) {
+    mutating func startHistory(after start: HybridTimestamp) {
         store.enableVersionHistory(after: start)
         replyCache.begin(after: start)
     }
@@ -424,7 +427,7 @@ extension LocalReplica {
 
 // Planted bugs, which break the invariants so that the simulator can show that it finds them.
 extension LocalReplica {
-    mutating func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridClock) {
+    mutating func purgeWithoutAgreement(_ partition: Partition, upTo limit: HybridTimestamp) {
         _ = store.purge(partition, behind: limit)
     }
 

@@ -47,7 +47,7 @@ extension Node {
         switch request {
         case .set(_, let value, _, _, _, _): value.count
         case .atomic(_, let command) where command.isCollectionRead:
-            command.size + CollectionRead.maxPageSize
+            command.size + CollectionPageRequest.maxPageSize
         case .atomic(let key, let operation):
             operation.size + key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .get(let key, _, _), .delete(let key, _, _), .expire(let key, _, _):

@@ -88,7 +88,7 @@ extension Node {
                 deadline: end, &context, &replica)
         case .atomic(let key, let command):
             guard validate(key, id) else { return }
-            if let read = CollectionRead(command), context.isOwner(of: Partition(of: key)),
+            if let read = CollectionPageRequest(command), context.isOwner(of: Partition(of: key)),
                 let page = read.reply(
                     mayReadDisk: replica.store.hasColdValues,
                     localChunk: {

@@ -6,30 +6,30 @@ package import GrepvineDistCore
 package struct PurgeHorizon: Hashable, Sendable {
     /// The purge horizon. Writes with a timestamp at or below it are rejected, except for copies
     /// from another replica that enforces the same horizon.
-    package var limit: HybridClock
+    package var limit: HybridTimestamp
     /// The stable point. All replicas in a GC round held identical data up to this timestamp, so
     /// tombstones up to it may have been purged. Never above `limit`.
-    package var stable: HybridClock
+    package var stable: HybridTimestamp
 
-    package init(limit: HybridClock, stable: HybridClock) {
+    package init(limit: HybridTimestamp, stable: HybridTimestamp) {
         self.limit = max(limit, stable)
         self.stable = stable
     }
 
     package static let none = PurgeHorizon(
-        limit: HybridClock(rawValue: 0), stable: HybridClock(rawValue: 0))
+        limit: HybridTimestamp(rawValue: 0), stable: HybridTimestamp(rawValue: 0))
 }
 
 /// The timestamp up to which a tombstone GC round purges also encodes the kind of round. Its
 /// logical counter is 0 for a full round, in which all owners take part. For a partial round, which
 /// excludes an owner, the counter is non-zero and identifies the round (rule T5).
-extension HybridClock {
+extension HybridTimestamp {
     package var isFullRoundLimit: Bool { rawValue & 0xffff == 0 }
 
     /// Returns the timestamp up to which a partial GC round (one that excludes an owner) purges:
     /// this timestamp's millisecond, with a non-zero logical counter derived from `number`.
-    package func partialLimit(round number: UInt64) -> HybridClock {
-        HybridClock(rawValue: rawValue & ~0xffff | (1 + number % 0xffff))
+    package func partialLimit(round number: UInt64) -> HybridTimestamp {
+        HybridTimestamp(rawValue: rawValue & ~0xffff | (1 + number % 0xffff))
     }
 }
 
@@ -40,16 +40,16 @@ package struct HorizonTable: Sendable {
     /// Per partition, the highest timestamp up to which this node, while in sync, has reported its
     /// data to a GC round of all owners. An agreement to purge up to that timestamp therefore
     /// includes this node.
-    private var reportedUpTo = [HybridClock](
-        repeating: HybridClock(rawValue: 0), count: Partition.count)
+    private var reportedUpTo = [HybridTimestamp](
+        repeating: HybridTimestamp(rawValue: 0), count: Partition.count)
     /// Per partition, the purge timestamp of the latest partial GC round (one that excludes an
     /// owner) that this node joined. Only an agreement on exactly this timestamp is known to
     /// include this node, because it may have been the owner excluded from any other partial round.
-    private var lastPartialRound = [HybridClock](
-        repeating: HybridClock(rawValue: 0), count: Partition.count)
+    private var lastPartialRound = [HybridTimestamp](
+        repeating: HybridTimestamp(rawValue: 0), count: Partition.count)
 
     /// The highest horizon of any partition.
-    private var highestLimit = HybridClock(rawValue: 0)
+    private var highestLimit = HybridTimestamp(rawValue: 0)
 
     /// Partitions whose entry has changed since it was last persisted.
     package private(set) var unpersisted: Set<Partition> = []
@@ -60,12 +60,12 @@ package struct HorizonTable: Sendable {
     package struct Entry: Hashable, Sendable {
         package let partition: Partition
         package let horizon: PurgeHorizon
-        package let reportedUpTo: HybridClock
-        package let lastPartialRound: HybridClock
+        package let reportedUpTo: HybridTimestamp
+        package let lastPartialRound: HybridTimestamp
 
         package init(
-            _ partition: Partition, horizon: PurgeHorizon, reportedUpTo: HybridClock,
-            lastPartialRound: HybridClock
+            _ partition: Partition, horizon: PurgeHorizon, reportedUpTo: HybridTimestamp,
+            lastPartialRound: HybridTimestamp
         ) {
             self.partition = partition
             self.horizon = horizon
@@ -100,17 +100,17 @@ package struct HorizonTable: Sendable {
 
     /// Whether a timestamp is at or below the partition's horizon. Recent timestamps need no table
     /// lookup.
-    package func rejects(_ clock: HybridClock, in partition: Partition) -> Bool {
+    package func rejects(_ clock: HybridTimestamp, in partition: Partition) -> Bool {
         clock <= highestLimit && clock <= horizon(of: partition)
     }
 
-    package func horizon(of partition: Partition) -> HybridClock {
+    package func horizon(of partition: Partition) -> HybridTimestamp {
         horizons[Int(partition.number)].limit
     }
 
     /// Raises the horizon, so that writes with timestamps up to `limit` are rejected. This is
     /// always safe.
-    package mutating func raise(_ partition: Partition, to limit: HybridClock) {
+    package mutating func raise(_ partition: Partition, to limit: HybridTimestamp) {
         let number = Int(partition.number)
         guard horizons[number].limit < limit else { return }
         horizons[number].limit = limit
@@ -120,7 +120,7 @@ package struct HorizonTable: Sendable {
 
     /// Raises the horizon to `limit` and records that this node takes part in the GC round. Call it
     /// before reporting the partition's data up to `limit`.
-    package mutating func joinRound(_ partition: Partition, upTo limit: HybridClock) {
+    package mutating func joinRound(_ partition: Partition, upTo limit: HybridTimestamp) {
         raise(partition, to: limit)
         unpersisted.insert(partition)
         let number = Int(partition.number)
@@ -134,7 +134,7 @@ package struct HorizonTable: Sendable {
     /// Records that tombstones up to `limit` may be purged, after a GC round found that its
     /// replicas hold identical data up to that timestamp. Returns false and changes nothing if this
     /// node did not take part with its current data.
-    package mutating func markStable(_ partition: Partition, upTo limit: HybridClock) -> Bool {
+    package mutating func markStable(_ partition: Partition, upTo limit: HybridTimestamp) -> Bool {
         let number = Int(partition.number)
         guard
             limit.isFullRoundLimit
@@ -151,13 +151,13 @@ package struct HorizonTable: Sendable {
     /// Treats a partition that has no local data up to the timestamp `limit` as purged up to there.
     /// Records that old are then accepted only from replicas whose tombstone GC has advanced at
     /// least as far.
-    package mutating func reset(_ partition: Partition, above limit: HybridClock) {
+    package mutating func reset(_ partition: Partition, above limit: HybridTimestamp) {
         let number = Int(partition.number)
         if limit > horizons[number].stable {
             // Forget which tombstone GC rounds this node took part in: it no longer has the data
             // that it reported in them.
             (reportedUpTo[number], lastPartialRound[number]) = (
-                HybridClock(rawValue: 0), HybridClock(rawValue: 0)
+                HybridTimestamp(rawValue: 0), HybridTimestamp(rawValue: 0)
             )
         }
         joinRound(partition, upTo: limit)
@@ -172,7 +172,7 @@ package struct HorizonTable: Sendable {
     /// newer record that is still at or below the purge horizon, the sender must have the same
     /// horizon, or a `stable` that has reached it.
     package func admits(
-        _ clock: HybridClock, of partition: Partition, from sender: PurgeHorizon
+        _ clock: HybridTimestamp, of partition: Partition, from sender: PurgeHorizon
     ) -> Bool {
         let own = horizons[Int(partition.number)]
         if clock > own.limit { return true }

@@ -7,7 +7,7 @@ extension LocalReplica {
     /// Purges the tombstones up to `limit`, after all participants of a round have been found to
     /// hold the same records up to there.
     mutating func completePurgeRound(
-        _ partition: Partition, upTo limit: HybridClock, _ context: inout NodeContext
+        _ partition: Partition, upTo limit: HybridTimestamp, _ context: inout NodeContext
     ) {
         guard context.isOwner(of: partition), let purged = purge(partition, upTo: limit) else {
             return

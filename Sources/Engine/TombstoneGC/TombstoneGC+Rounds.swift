@@ -157,7 +157,7 @@ extension TombstoneGC {
 extension TombstoneGC {
     /// Planted bug: purges tombstones by age, without agreement among the owners.
     mutating func purgeByAge(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        let limit = HybridClock(context.now.wall + .seconds(-1))
+        let limit = HybridTimestamp(context.now.wall + .seconds(-1))
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
             replica.purgeWithoutAgreement(partition, upTo: limit)
         }

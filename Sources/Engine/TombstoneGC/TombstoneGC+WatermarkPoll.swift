@@ -32,20 +32,20 @@ extension TombstoneGC {
     /// and `watermark`, below which no write is in flight. The time matters because timestamps can
     /// run ahead of the clock, while values expire only by the clock. The margin merely avoids
     /// retries, since a write rejected as too old is retried with a new version.
-    private func roundLimit(_ watermark: HybridClock, _ context: borrowing NodeContext)
-        -> HybridClock
+    private func roundLimit(_ watermark: HybridTimestamp, _ context: borrowing NodeContext)
+        -> HybridTimestamp
     {
         let repair = context.configuration.repair
         let margin =
             pressure == .none
             ? repair.purgeMargin : min(repair.purgeMargin, repair.earlyPurgeMargin)
-        return HybridClock(min(watermark.wall, context.now.wall) + (.zero - margin))
+        return HybridTimestamp(min(watermark.wall, context.now.wall) + (.zero - margin))
     }
 
     /// Returns the partitions whose rounds this node coordinates and that have a tombstone to purge
     /// at or below `limit`.
     private func purgeablePartitions(
-        below limit: HybridClock, _ context: borrowing NodeContext,
+        below limit: HybridTimestamp, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> [Partition] {
         Partition.all.filter { partition in
@@ -62,7 +62,7 @@ extension TombstoneGC {
     ///
     /// - Parameter watermark: this node's own watermark, below which it has no write in flight.
     mutating func startPoll(
-        from watermark: HybridClock, _ context: inout NodeContext, _ replica: inout LocalReplica
+        from watermark: HybridTimestamp, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard !purgeablePartitions(below: roundLimit(watermark, context), context, replica).isEmpty
         else {

@@ -8,7 +8,7 @@ struct TombstoneGC {
     /// One attempt to get a partition's owners to agree on their records up to the timestamp
     /// `limit`, so that the tombstones up to it can be purged.
     struct Round {
-        let limit: HybridClock
+        let limit: HybridTimestamp
         /// The owners that must agree, including this node.
         let participants: [NodeID]
         /// The request ID of the `HorizonProposeMessage` whose replies this GC round is waiting
@@ -33,7 +33,7 @@ struct TombstoneGC {
     struct WatermarkPoll {
         let request: UInt64
         var waiting: Set<NodeID>
-        var lowest: HybridClock
+        var lowest: HybridTimestamp
         let deadline: Instant
     }
 
@@ -42,7 +42,7 @@ struct TombstoneGC {
     /// Partitions waiting for a GC round that purges their tombstones up to the timestamp `limit`.
     /// The last element goes next.
     var queue: [Partition] = []
-    var limit = HybridClock(rawValue: 0)
+    var limit = HybridTimestamp(rawValue: 0)
     /// When to next ask the members for their oldest writes in flight, which is the first step of a
     /// purge: on the regular schedule, and under memory pressure.
     var nextPoll: Instant

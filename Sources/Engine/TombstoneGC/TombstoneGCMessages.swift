@@ -16,7 +16,7 @@ struct WatermarkMessage: EmptyMessage {
 struct WatermarkReplyMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.watermarkReply
 
-    var watermark: HybridClock
+    var watermark: HybridTimestamp
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 8)
@@ -24,11 +24,11 @@ struct WatermarkReplyMessage: DecodedMessage, Equatable {
         return body.bytes
     }
 
-    init(_ watermark: HybridClock) { self.watermark = watermark }
+    init(_ watermark: HybridTimestamp) { self.watermark = watermark }
 
     init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count == 8 else { return nil }
-        watermark = HybridClock(rawValue: body.word(at: 0))
+        watermark = HybridTimestamp(rawValue: body.word(at: 0))
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
@@ -43,7 +43,7 @@ struct HorizonProposeMessage: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.horizonPropose
 
     var partition: Partition
-    var limit: HybridClock
+    var limit: HybridTimestamp
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 10)
@@ -52,7 +52,7 @@ struct HorizonProposeMessage: DecodedMessage, Equatable {
         return body.bytes
     }
 
-    init(_ partition: Partition, _ limit: HybridClock) {
+    init(_ partition: Partition, _ limit: HybridTimestamp) {
         self.partition = partition
         self.limit = limit
     }
@@ -62,7 +62,7 @@ struct HorizonProposeMessage: DecodedMessage, Equatable {
         guard body.count == 10, let partition = reader.readPartition(),
             let limit = reader.readUInt64()
         else { return nil }
-        self.init(partition, HybridClock(rawValue: limit))
+        self.init(partition, HybridTimestamp(rawValue: limit))
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
@@ -113,7 +113,7 @@ struct HorizonStableMessage: DecodedMessage {
 
     var round: HorizonProposeMessage
 
-    init(_ partition: Partition, _ limit: HybridClock) {
+    init(_ partition: Partition, _ limit: HybridTimestamp) {
         round = HorizonProposeMessage(partition, limit)
     }
 
@@ -187,6 +187,6 @@ extension ByteReader {
             return nil
         }
         return PurgeHorizon(
-            limit: HybridClock(rawValue: horizon), stable: HybridClock(rawValue: stable))
+            limit: HybridTimestamp(rawValue: horizon), stable: HybridTimestamp(rawValue: stable))
     }
 }

@@ -82,7 +82,7 @@ extension Node {
     }
 
     /// The timestamp up to which all owners of the partition have agreed on its records (rule T4).
-    package func stablePoint(of partition: Partition) -> HybridClock {
+    package func stablePoint(of partition: Partition) -> HybridTimestamp {
         replica.horizons[partition].stable
     }
 }

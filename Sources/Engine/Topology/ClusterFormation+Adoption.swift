@@ -55,7 +55,7 @@ extension ClusterFormation {
             // (rule V3), but there was none if this boot formed the cluster.
             let isFirst = new.epoch == 1 && new.member(context.id)?.bootEpoch == context.bootEpoch
             if isFirst {
-                replica.startHistory(after: HybridClock(rawValue: 0))
+                replica.startHistory(after: HybridTimestamp(rawValue: 0))
             } else if replica.partitions.hasTopology {
                 // This node was the only member until now, so it has seen every write.
                 replica.startHistory(after: context.clock.latest)

@@ -50,7 +50,7 @@ extension ClusterFormation {
 
     /// The state with which this node must restart to replace a dead member; nil if no member can
     /// be replaced yet.
-    func replacementState(_ context: inout NodeContext) -> PersistentState? {
+    func replacementState(_ context: inout NodeContext) -> PersistedNodeState? {
         guard let member = replaceableMember(context) else { return nil }
         let known = max(member.bootEpoch, context.gossip.member(member.id)?.bootEpoch ?? 0)
         let started = UInt64(max(1, context.now.wall.milliseconds))
@@ -62,7 +62,7 @@ extension ClusterFormation {
                 "address": .of(context.gossip.member(member.id)?.address ?? member.address),
                 "by": .text(context.configuration.name),
             ])
-        return PersistentState(
+        return PersistedNodeState(
             id: member.id, bootEpoch: max(started, known + 1), topology: foreignTopology)
     }
 }

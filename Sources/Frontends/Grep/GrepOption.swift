@@ -5,7 +5,7 @@ import GrepvineSearch
 /// The definition of one grep option, shared by the Redis and HTTP front ends. `IGNORECASE` in a
 /// Redis command is `ignorecase` in a JSON object or a URL query.
 struct GrepOption: Sendable {
-    typealias SetNumber = @Sendable (inout ParsedGrepRequest, Int) -> Void
+    typealias SetNumber = @Sendable (inout GrepRequestBuilder, Int) -> Void
     typealias SetBytes = @Sendable (inout GrepQuery, [UInt8]) -> Void
 
     enum Kind: Sendable {

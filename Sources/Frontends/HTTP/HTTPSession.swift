@@ -59,7 +59,7 @@ package struct HTTPSession {
             case .live: HTTPTextResponse.live.append(to: &output, request)
             case .ready: try HTTPTextResponse.readiness(node).append(to: &output, request)
             case .metrics: HTTPTextResponse.metrics(node).append(to: &output, request)
-            case .grep: try startGrep(ParsedGrepRequest(request, body), request, &node)
+            case .grep: try startGrep(GrepRequestBuilder(request, body), request, &node)
             }
         } catch {
             error.append(to: &output, keepsAlive: request.keepsAlive, isHead: request.isHead)
@@ -70,7 +70,7 @@ package struct HTTPSession {
 /// Streaming of grep results. All other responses are written at once.
 extension HTTPSession {
     private mutating func startGrep(
-        _ parsed: ParsedGrepRequest, _ request: HTTPRequest, _ node: inout Node
+        _ parsed: GrepRequestBuilder, _ request: HTTPRequest, _ node: inout Node
     ) {
         lastRequestNumber += 1
         grep = HTTPGrepStream(parsed.query, request, started: node.now.instant)

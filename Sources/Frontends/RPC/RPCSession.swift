@@ -120,8 +120,8 @@ package struct RPCSession {
         {
             checkedFrames += 1
             if header.kind == FrameKind.readBatch.rawValue {
-                var reader = BatchReader(body)
-                while keys.count < Self.maxLookahead + ClientBatch.maxItems,
+                var reader = BatchFrameReader(body)
+                while keys.count < Self.maxLookahead + ClientRequestBatcher.maxItems,
                     let (_, key) = reader.nextKey()
                 { addKey(key) }
             } else if let (wantsValue, key) = ReadMessage.decode(body), wantsValue {

@@ -103,7 +103,9 @@ package final class CommandStats {
 
     func recordCall(_ spec: Int) { usage[spec].calls &+= 1 }
 
-    func recordReply(_ command: TimedCommand, for session: RedisConnection, now: EventTime) {
+    func recordReply(
+        _ command: TimedCommand, for session: RedisConnection, now: MonotonicAndWallTime
+    ) {
         let microseconds = max(0, now.instant.nanoseconds - command.startedAt.nanoseconds) / 1000
         usage[command.spec].record(UInt64(microseconds))
         if settings.slowlogThreshold >= 0, microseconds >= settings.slowlogThreshold,

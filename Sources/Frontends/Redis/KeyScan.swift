@@ -39,7 +39,7 @@ struct KeyCollector {
     }
 
     /// Returns true if another page must be requested after `page`.
-    mutating func needsNextPage(after page: KeysPage) -> Bool {
+    mutating func needsNextPage(after page: KeyspaceQueryResult) -> Bool {
         guard !scansAll else { return page.cursor != 0 && !isFull }
         guard keys.isEmpty else { return false }
         defer { if page.cursor == 0 { hasWrapped = true } }
@@ -48,7 +48,7 @@ struct KeyCollector {
 
     var isFull: Bool { bytes > Self.maxBytes }
 
-    mutating func add(_ page: KeysPage) {
+    mutating func add(_ page: KeyspaceQueryResult) {
         for key in page.keys {
             guard let name = filter.name(of: key.bytes) else { continue }
             keys.append(Key(name))

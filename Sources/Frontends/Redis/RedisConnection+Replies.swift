@@ -28,12 +28,12 @@ extension RedisConnection {
     }
 
     package func deliver(
-        _ page: KeysPage, _ number: UInt64, node: inout Node, output: inout IOBuffer
+        _ page: KeyspaceQueryResult, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
         var page = page
         if collect(&page, number, node: &node) { return }
         let size = page.keys.reduce(0) { $0 + $1.bytes.count }
-        let isTooLong = page.count == KeysPage.rejected.count
+        let isTooLong = page.count == KeyspaceQueryResult.rejected.count
         let result: ReplyQueue.PartResult =
             isTooLong ? .response(.failure(KeyCollector.replyTooLarge)) : .page(page)
         guard queue.receive(result, size: size, number) else { return }

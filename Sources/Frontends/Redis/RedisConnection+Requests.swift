@@ -157,7 +157,7 @@ extension RedisConnection {
 
     /// Adds a page of keys to the scan of request `number`. Returns true if the request needs
     /// another page or resumes its transaction; otherwise `page` holds the final result.
-    func collect(_ page: inout KeysPage, _ number: UInt64, node: inout Node) -> Bool {
+    func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: inout Node) -> Bool {
         guard var collector = keyCollectors[number] else { return false }
         collector.add(page)
         guard collector.needsNextPage(after: page) else {
@@ -174,7 +174,8 @@ extension RedisConnection {
                     node.keyspaceQueries.randomNumber(&node.context) % UInt64(page.keys.count)
                 page.keys = [page.keys[Int(position)]]
             }
-            page.count = collector.isFull ? KeysPage.rejected.count : UInt64(page.keys.count)
+            page.count =
+                collector.isFull ? KeyspaceQueryResult.rejected.count : UInt64(page.keys.count)
             return false
         }
         keyCollectors[number] = collector

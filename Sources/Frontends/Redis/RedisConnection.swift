@@ -8,7 +8,7 @@ package import GrepvineTransport
 /// the node and fills an output buffer.
 ///
 /// The connection applies back-pressure and keeps replies in order. Apart from the fast path for
-/// GET and SET, commands are implemented in `Commands/` and see only a `ClientHandle`.
+/// GET and SET, commands are implemented in `Commands/` and see only a `RedisCommandContext`.
 ///
 /// Commands are parsed in batches, so that their keys can be prefetched before they execute. A
 /// command that needs no other node is replied to immediately.
@@ -44,7 +44,7 @@ package final class RedisConnection {
     @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
-    @exclusivity(unchecked) var replay = CommandReplay()
+    @exclusivity(unchecked) var replay = RequeuedCommands()
     /// The partial result of the oldest command, if only some of its keys have completed.
     @exclusivity(unchecked) var multiKeyResult = MultiKeyResult()
     /// True if the node had no capacity for the next request. The caller must call `receive` again
@@ -55,9 +55,9 @@ package final class RedisConnection {
     /// Total size of the buffered GREP replies in bytes.
     @exclusivity(unchecked) var grepBytes = 0
     /// When input was last processed. TTLs in replies are relative to this time.
-    @exclusivity(unchecked) var lastInputTime: EventTime
+    @exclusivity(unchecked) var lastInputTime: MonotonicAndWallTime
     /// When input or a response from the node was last processed.
-    @exclusivity(unchecked) var lastActivityTime: EventTime
+    @exclusivity(unchecked) var lastActivityTime: MonotonicAndWallTime
     @exclusivity(unchecked) package internal(set) var isClosing = false
 
     @exclusivity(unchecked) var decoder: RESPCommandDecoder
@@ -89,7 +89,8 @@ package final class RedisConnection {
     package static let maxInputSize = RESPLimits().maxCommandLength + 1 << 16
 
     package init(
-        id: UInt64, address: String, limits: NodeLimits, commandStats: CommandStats, now: EventTime
+        id: UInt64, address: String, limits: NodeLimits, commandStats: CommandStats,
+        now: MonotonicAndWallTime
     ) {
         self.id = id
         self.address = address
@@ -291,7 +292,7 @@ package final class RedisConnection {
         }
         if state.multiState != nil, known?.traits.contains(.notQueued) != true {
             return TransactionCommands.enqueue(
-                ClientHandle(self), known, decoder.arguments(of: command),
+                RedisCommandContext(self), known, decoder.arguments(of: command),
                 unknown: unknownCommandError(command), node: node,
                 output: &output)
         }
@@ -318,7 +319,7 @@ package final class RedisConnection {
         if commandStats.isMonitored, !spec.traits.contains(.skipMonitor) {
             feedMonitors(arguments, to: &node)
         }
-        spec.handler(ClientHandle(self), arguments, &node, &output)
+        spec.handler(RedisCommandContext(self), arguments, &node, &output)
         if !queue.isEmpty {
             queue.attach(TimedCommand(spec.number, arguments, at: node.now.instant))
         }

@@ -6,7 +6,7 @@ import GrepvineTransport
 /// Encodes the node's responses as RESP replies, in the format that each command requires.
 struct ReplyEncoder {
     /// The time that TTLs are relative to.
-    let now: EventTime
+    let now: MonotonicAndWallTime
     /// The selected database, whose prefix is removed from key names in replies.
     let database: Int
 
@@ -173,7 +173,9 @@ struct ReplyEncoder {
         output.appendInteger(milliseconds ? expiry.milliseconds : expiry.milliseconds / 1000)
     }
 
-    private func append(_ page: KeysPage, _ format: ReplyFormat, to output: inout IOBuffer) {
+    private func append(
+        _ page: KeyspaceQueryResult, _ format: ReplyFormat, to output: inout IOBuffer
+    ) {
         if case .allKeys = format {
             output.appendArrayHeader(page.keys.count)
             for key in page.keys { output.appendBulk(key.bytes) }

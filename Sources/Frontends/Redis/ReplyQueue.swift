@@ -29,7 +29,7 @@ struct ReplyQueue {
     indirect enum PartResult {
         case response(Response)
         /// The result of a key scan or count.
-        case page(KeysPage)
+        case page(KeyspaceQueryResult)
         /// The text of CLIENT LIST or CLIENT INFO.
         case text(String)
         /// An already encoded reply, from a command that completed immediately.

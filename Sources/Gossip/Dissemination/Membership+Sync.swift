@@ -81,7 +81,7 @@ extension Membership {
         after cursor: NodeID?, seed: Address?, isIntroduction: Bool = false, from address: Address,
         into effects: inout [GossipEffect]
     ) {
-        let pull = PullTracker.Pull(
+        let pull = MemberTablePullTracker.Pull(
             nonce: random.next(), seed: seed, isIntroduction: isIntroduction)
         pulls.add(pull)
         statistics.pulls += 1

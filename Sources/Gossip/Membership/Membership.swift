@@ -28,7 +28,7 @@ package struct Membership: Sendable {
     var broadcastCount: UInt64 = 0
     var probing = ProbeTracker()
     var seeds: SeedList
-    var pulls: PullTracker
+    var pulls: MemberTablePullTracker
     var nextGossip = Instant(nanoseconds: .min)
     /// The cached result of `nextMemberDeadline`, and the table revision for which it is valid.
     var cachedMemberDeadline: (revision: UInt64, at: Instant)?
@@ -88,7 +88,7 @@ package struct Membership: Sendable {
         random = SeededGenerator(seed: seed)
         self.seeds = SeedList(
             seeds.filter { $0 != address }, first: configuration.minSeedRetryDelay)
-        pulls = PullTracker(first: configuration.probeInterval)
+        pulls = MemberTablePullTracker(first: configuration.probeInterval)
         let update = MembershipUpdate(
             id: id, name: name, address: address,
             state: MemberState(bootEpoch: identity.bootEpoch, incarnation: 0, liveness: .alive),

@@ -94,7 +94,7 @@ extension Address {
 
 /// Tracks in-flight pull requests for a peer's member table, so that only a reply to one of them
 /// can trigger a follow-up request.
-struct PullTracker: Sendable {
+struct MemberTablePullTracker: Sendable {
     /// A pull request that is waiting for its reply.
     struct Pull: Sendable {
         let nonce: UInt64

@@ -7,7 +7,7 @@ struct ThompsonNFA {
         case scalars(set: Int, next: Int)
         /// Epsilon transitions to several nodes, the highest priority first.
         case union([Int])
-        case look(LookSet, next: Int)
+        case look(LookAroundSet, next: Int)
         case accept
     }
 
@@ -98,7 +98,7 @@ struct EpsilonClosure {
     struct Target {
         /// A node that consumes a scalar, or the accepting node.
         var node: Int
-        var looks: LookSet
+        var looks: LookAroundSet
     }
 
     private var seen: [UInt64]

@@ -12,7 +12,7 @@
     private let sorted: UnsafeMutablePointer<UInt32>
     private var count = 0
     private var blocksInGroup = 0
-    private var finished: [SortedGroup] = []
+    private var finished: [SortedPostingGroup] = []
     /// The encoded (trigram, block) pairs of every group of blocks sorted so far, concatenated. The
     /// buffer grows as needed and is reused.
     private var runs: UnsafeMutablePointer<UInt8>
@@ -65,7 +65,8 @@
         closeGroup()
         let numbers = UnsafeMutablePointer<UInt32>.allocate(capacity: blockCount + 1)
         defer { unsafe numbers.deallocate() }
-        var merger = GroupMerger(finished.map { unsafe SortedGroupReader($0, in: runs) })
+        var merger = PostingGroupMerger(
+            finished.map { unsafe SortedPostingGroupReader($0, in: runs) })
         while let lowestTrigram = merger.lowestTrigram {
             let found = unsafe merger.takeBlocks(of: lowestTrigram, into: numbers)
             unsafe body(
@@ -84,7 +85,7 @@
             let length = unsafe writeRuns(to: bytes)
             unsafe appendRun(bytes, length)
             finished.append(
-                SortedGroup(start: runsUsed - length, length: length, firstBlock: first))
+                SortedPostingGroup(start: runsUsed - length, length: length, firstBlock: first))
         }
         count = 0
         blocksInGroup = 0
@@ -149,7 +150,7 @@
 
 /// The location in the `runs` buffer of the sorted, encoded (trigram, block) pairs for one group of
 /// up to 256 blocks.
-private struct SortedGroup {
+private struct SortedPostingGroup {
     let start: Int
     let length: Int
     let firstBlock: UInt32
@@ -157,11 +158,11 @@ private struct SortedGroup {
 
 /// A k-way merge of the sorted trigram lists of all groups of blocks. It stores each group's next
 /// trigram in SIMD vectors of 16.
-private struct GroupMerger {
-    private var runs: [SortedGroupReader]
+private struct PostingGroupMerger {
+    private var runs: [SortedPostingGroupReader]
     private var trigrams: [SIMD16<UInt32>]
 
-    init(_ runs: [SortedGroupReader]) {
+    init(_ runs: [SortedPostingGroupReader]) {
         self.runs = runs
         trigrams = Array(repeating: SIMD16(repeating: .max), count: (runs.count + 15) / 16)
         for (offset, run) in runs.enumerated() { trigrams[offset / 16][offset % 16] = run.trigram }
@@ -192,7 +193,7 @@ private struct GroupMerger {
 }
 
 /// A cursor over the sorted, encoded (trigram, block) pairs for one group of up to 256 blocks.
-@safe private struct SortedGroupReader {
+@safe private struct SortedPostingGroupReader {
     private let bytes: UnsafeMutablePointer<UInt8>
     private let length: Int
     private let firstBlock: UInt32
@@ -200,7 +201,7 @@ private struct GroupMerger {
     /// The next trigram, or `UInt32.max` at the end of the group.
     private(set) var trigram = UInt32.max
 
-    init(_ group: SortedGroup, in runs: UnsafeMutablePointer<UInt8>) {
+    init(_ group: SortedPostingGroup, in runs: UnsafeMutablePointer<UInt8>) {
         unsafe bytes = runs + group.start
         length = group.length
         firstBlock = group.firstBlock

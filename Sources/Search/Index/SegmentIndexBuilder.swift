@@ -60,7 +60,7 @@
     package consuming func finish() -> SegmentIndexParts {
         closeBlock()
         parts.documents = documents.sorted()
-        var writer = DictionaryWriter(blockCount: buffers.sorter.blockCount)
+        var writer = TrigramDictionaryWriter(blockCount: buffers.sorter.blockCount)
         // Two reserved trigrams list the blocks that are unindexed or indexed for ASCII only.
         // Insert them into the sorted sequence of real trigrams.
         var markers = [
@@ -150,7 +150,7 @@ package final class IndexBuildBuffers {
 
 /// Writes the dictionary and postings sections of an index. Trigrams must be appended in ascending
 /// order.
-private struct DictionaryWriter {
+private struct TrigramDictionaryWriter {
     private var pageTable: [UInt8] = []
     private var entries: [UInt8] = []
     private var postings: [UInt8] = []

@@ -5,7 +5,7 @@ struct BitParallelNFA: Sendable {
     private var transitions: BitParallelTransitions
     /// The faster variant that is used when the NFA has at most 64 states, so that a state set fits
     /// in one machine word.
-    private let singleWord: SingleWordNFA?
+    private let singleWord: BitParallelNFA64?
     private var current: [UInt64]
     private var following: [UInt64]
     /// The number of scalars read, for tests of the complexity bounds.
@@ -16,7 +16,7 @@ struct BitParallelNFA: Sendable {
         transitions = BitParallelTransitions(automaton, words: masks.words)
         current = Array(repeating: 0, count: masks.words)
         following = current
-        singleWord = masks.words == 1 ? SingleWordNFA(masks, transitions) : nil
+        singleWord = masks.words == 1 ? BitParallelNFA64(masks, transitions) : nil
     }
 
     /// Returns whether the line `start..<end` matches. The result is meaningless if the search was

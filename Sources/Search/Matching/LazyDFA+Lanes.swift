@@ -16,7 +16,7 @@ extension LazyDFA {
         _ poller: inout CancellationPoller
     ) -> Bool {
         guard poller.shouldContinue(after: end - start) else { return true }
-        var lanes = unsafe Lanes(bytes, from: start, to: end, state: lineStart)
+        var lanes = unsafe DFALaneStates(bytes, from: start, to: end, state: lineStart)
         var found = [[Int]](repeating: [], count: 4)
         let epoch = work.flushes
         while unsafe runInterleaved(bytes, &lanes) {
@@ -67,7 +67,8 @@ extension LazyDFA {
     /// Advances one lane (one of four interleaved parts of the text) by up to four bytes, building
     /// missing DFA states. Returns false if the DFA gave up because it built too many.
     private mutating func step(
-        _ lanes: inout Lanes, _ lane: Int, _ bytes: UnsafeRawBufferPointer, _ found: inout [[Int]]
+        _ lanes: inout DFALaneStates, _ lane: Int, _ bytes: UnsafeRawBufferPointer,
+        _ found: inout [[Int]]
     ) -> Bool {
         var index = lanes.index[lane]
         var state = lanes.state[lane]
@@ -103,7 +104,7 @@ extension LazyDFA {
     /// if a lane reaches a match or an uncomputed transition within its next four bytes, and false
     /// if a lane has too few bytes left.
     private mutating func runInterleaved(
-        _ bytes: UnsafeRawBufferPointer, _ lanes: inout Lanes
+        _ bytes: UnsafeRawBufferPointer, _ lanes: inout DFALaneStates
     ) -> Bool {
         let rounds = lanes.rounds
         guard rounds > 0 else { return false }
@@ -145,7 +146,7 @@ extension LazyDFA {
 
 /// The current offset, end offset and DFA state of each of the four lanes, the parts of a text that
 /// are searched in one interleaved loop.
-private struct Lanes {
+private struct DFALaneStates {
     var index: SIMD4<Int>
     var end: SIMD4<Int>
     var state: SIMD4<Int>

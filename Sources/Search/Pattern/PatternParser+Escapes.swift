@@ -17,7 +17,7 @@ extension PatternParser {
         }
     }
 
-    private mutating func look(_ looks: LookSet) -> RegexAST {
+    private mutating func look(_ looks: LookAroundSet) -> RegexAST {
         next += 1
         return .look(looks)
     }

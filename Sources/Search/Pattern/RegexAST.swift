@@ -5,7 +5,7 @@ indirect enum RegexAST: Hashable, Sendable {
     case empty
     /// Matches one scalar from a set, which never contains a line feed. An empty set never matches.
     case scalars(ScalarSet)
-    case look(LookSet)
+    case look(LookAroundSet)
     case concatenation([RegexAST])
     case alternation([RegexAST])
     case repetition(RegexAST, minCount: Int, maxCount: Int?, isLazy: Bool)
@@ -63,19 +63,21 @@ indirect enum RegexAST: Hashable, Sendable {
 
 /// A set of zero-width look-around assertions, such as `^`, `$` and `\b`, that must all hold at one
 /// offset.
-struct LookSet: OptionSet, Hashable, Sendable {
+struct LookAroundSet: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
-    static let lineStart = LookSet(rawValue: 1)
-    static let lineEnd = LookSet(rawValue: 2)
-    static let wordBoundary = LookSet(rawValue: 4)
-    static let notWordBoundary = LookSet(rawValue: 8)
+    static let lineStart = LookAroundSet(rawValue: 1)
+    static let lineEnd = LookAroundSet(rawValue: 2)
+    static let wordBoundary = LookAroundSet(rawValue: 4)
+    static let notWordBoundary = LookAroundSet(rawValue: 8)
     /// The preceding character is not a word character: the left half of `-w`.
-    static let wordStart = LookSet(rawValue: 16)
+    static let wordStart = LookAroundSet(rawValue: 16)
     /// The following character is not a word character: the right half of `-w`.
-    static let wordEnd = LookSet(rawValue: 32)
+    static let wordEnd = LookAroundSet(rawValue: 32)
 
-    static let wordAssertions: LookSet = [.wordBoundary, .notWordBoundary, .wordStart, .wordEnd]
+    static let wordAssertions: LookAroundSet = [
+        .wordBoundary, .notWordBoundary, .wordStart, .wordEnd,
+    ]
 
     func hold(before: CharacterKind, after: CharacterKind) -> Bool {
         if contains(.lineStart), before != .lineEdge { return false }
@@ -115,7 +117,7 @@ struct CharacterKindSet: OptionSet, Hashable, Sendable {
 
     /// Creates the set of kinds that can follow a character of kind `before` such that `looks` hold
     /// between them.
-    init(after before: CharacterKind, where looks: LookSet) {
+    init(after before: CharacterKind, where looks: LookAroundSet) {
         var kinds: CharacterKindSet = []
         for kind in CharacterKind.allCases where looks.hold(before: before, after: kind) {
             kinds.insert(CharacterKindSet(kind))

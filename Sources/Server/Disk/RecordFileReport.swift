@@ -45,7 +45,7 @@ package struct RecordFileReport: Sendable {
                 SegmentFileFormat.headerSize + $0.lowerBound..<SegmentFileFormat.headerSize
                     + $0.upperBound
             }
-        var latest = HybridClock(rawValue: 0)
+        var latest = HybridTimestamp(rawValue: 0)
         for record in file.records.records {
             guard record.contentType != .metadataRecord else {
                 metadataRecords += 1

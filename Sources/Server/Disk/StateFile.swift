@@ -63,14 +63,14 @@ final class StateFile {
 
     /// Reads the state, or returns nil if the file does not exist. A corrupt file is an error,
     /// because guessing could give two nodes the same identity.
-    func read() throws(DataDirectoryError) -> PersistentState? {
+    func read() throws(DataDirectoryError) -> PersistedNodeState? {
         let path = "\(directory)/state"
         guard let bytes = try DurableFile.read(path, atMost: Self.maxSize) else { return nil }
         guard let state = Self.decode(bytes) else { throw DataDirectoryError.corrupt(path) }
         return state
     }
 
-    func write(_ state: PersistentState) throws(DataDirectoryError) {
+    func write(_ state: PersistedNodeState) throws(DataDirectoryError) {
         syncs += try DurableFile.replaceUsingReserve(
             directory, "state", with: Self.encode(state), isSynced: fsync != .off)
         writes += 1
@@ -78,7 +78,7 @@ final class StateFile {
 
     /// Encodes the file: magic bytes, SHA-256 of the body, node ID, boot epoch, and the topology in
     /// its wire format.
-    static func encode(_ state: PersistentState) -> [UInt8] {
+    static func encode(_ state: PersistedNodeState) -> [UInt8] {
         var body = ByteWriter(capacity: 8192)
         body.write(state.id.high)
         body.write(state.id.low)
@@ -89,7 +89,7 @@ final class StateFile {
         return magic + SHA256.digest(body.bytes) + body.bytes
     }
 
-    static func decode(_ bytes: [UInt8]) -> PersistentState? {
+    static func decode(_ bytes: [UInt8]) -> PersistedNodeState? {
         guard bytes.count >= magic.count + 32 + 24, bytes.starts(with: magic) else { return nil }
         let body = Array(bytes[(magic.count + 32)...])
         guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(body)) else {
@@ -99,7 +99,7 @@ final class StateFile {
         guard let high = reader.readUInt64(), let low = reader.readUInt64(),
             let bootEpoch = reader.readUInt64()
         else { return nil }
-        var state = PersistentState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
+        var state = PersistedNodeState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
         guard reader.remaining > 0 else { return state }
         let response = body[24...].withUnsafeBytes { try? Response(decoding: $0) }
         guard case .topology(let topology)? = response else { return nil }

@@ -153,7 +153,7 @@ extension Server {
         stopDeadline = now.instant
     }
 
-    private func persist(_ persistentState: PersistentState) {
+    private func persist(_ persistentState: PersistedNodeState) {
         do {
             try stateFile?.write(persistentState)
             writeAheadLog?.owner = persistentState.id

@@ -147,7 +147,7 @@ final class ServerSession {
         }
     }
 
-    func deliver(_ keys: KeysPage, _ number: UInt64, node: inout Node) {
+    func deliver(_ keys: KeyspaceQueryResult, _ number: UInt64, node: inout Node) {
         resp?.deliver(keys, number, node: &node, output: &connection.output)
     }
 

@@ -8,7 +8,7 @@ import GrepvineTransport
 final class IndexThread: @unchecked Sendable {
     // Sendable: all state is immutable except `worker`, which only the node's thread uses.
     private let tasks: Mailbox<IndexTask>
-    private let reports: Mailbox<IndexReport>
+    private let reports: Mailbox<IndexBuildResult>
     private let directory: String?
     private var worker: WorkerThread?
 
@@ -19,7 +19,7 @@ final class IndexThread: @unchecked Sendable {
     ///
     /// - Parameter directory: Where to store trigram indexes as files to save memory; nil keeps
     ///   them in memory.
-    init(reports: Mailbox<IndexReport>, directory: String?) throws(SocketError) {
+    init(reports: Mailbox<IndexBuildResult>, directory: String?) throws(SocketError) {
         self.directory = directory
         self.reports = reports
         tasks = Mailbox(capacity: Self.capacity, wakeup: try Wakeup())

@@ -6,7 +6,7 @@ import GrepvineTransport
 /// wait for page faults.
 final class PrefaultThread: @unchecked Sendable {
     // Sendable: all state is immutable except `worker`, which only the node's thread uses.
-    private let pages: Mailbox<UpcomingHugePage>
+    private let pages: Mailbox<HugePageToPrefault>
     private var worker: WorkerThread?
 
     init() throws(SocketError) { pages = Mailbox(capacity: 4, wakeup: try Wakeup()) }
@@ -22,7 +22,7 @@ final class PrefaultThread: @unchecked Sendable {
 
     /// Queues a page. If the queue is full the page is skipped, and the node's thread takes the
     /// page fault.
-    func prefault(_ page: UpcomingHugePage) { _ = pages.post(page) }
+    func prefault(_ page: HugePageToPrefault) { _ = pages.post(page) }
 
     func stop() {
         pages.close()

@@ -16,7 +16,7 @@ final class SearchThread: @unchecked Sendable {
     }
 
     private let commands: Mailbox<Command>
-    private let reports: Mailbox<SearchReport>
+    private let reports: Mailbox<SearchResultBatch>
     private let lock = Lock()
     /// IDs of the searches to cancel. Guarded by `lock`.
     private var cancelledIDs: Set<UInt64> = []
@@ -29,7 +29,7 @@ final class SearchThread: @unchecked Sendable {
     /// thread could wake up and then wait milliseconds for the kernel's next scheduler tick.
     private static let yieldInterval = Duration.microseconds(50)
 
-    init(reports: Mailbox<SearchReport>, capacity: Int) throws(SocketError) {
+    init(reports: Mailbox<SearchResultBatch>, capacity: Int) throws(SocketError) {
         self.reports = reports
         commands = Mailbox(capacity: capacity * 4, wakeup: try Wakeup())
     }

@@ -61,7 +61,7 @@ package final class ReconciliationExperiment {
     /// Returns the body of a write frame for a new record.
     private func nextWrite() -> [UInt8] {
         written += 1
-        let clock = HybridClock(simulator.wall)
+        let clock = HybridTimestamp(simulator.wall)
         let record = Record(
             key: Key("entry:\(written)"), version: Version(clock: clock, origin: UInt64(written)),
             value: Array("value \(random.next())".utf8))

@@ -20,7 +20,7 @@ package struct CrashExperiment {
 
     /// Crashes and restarts one random node at a time, at random points in the probe interval.
     private mutating func run(seed: UInt64) {
-        let cluster = MembershipCluster(
+        let cluster = GossipSimulator(
             nodes, configuration: .lan, seed: seed, hasStreams: true)
         var random = SeededGenerator(seed: seed ^ 0x5eed)
         cluster.startFormed()
@@ -31,14 +31,14 @@ package struct CrashExperiment {
         }
     }
 
-    private mutating func crash(_ victim: Int, _ cluster: MembershipCluster) {
+    private mutating func crash(_ victim: Int, _ cluster: GossipSimulator) {
         let start = cluster.now
         var first: Int64?
         var dead: Int64?
         var falseDeaths = 0
         var uninformed = nodes - 1
         cluster.onChange = { [unowned cluster] _, event in
-            guard event.member.id == MembershipCluster.id(victim) else {
+            guard event.member.id == GossipSimulator.id(victim) else {
                 if event.kind == .died { falseDeaths += 1 }
                 return
             }

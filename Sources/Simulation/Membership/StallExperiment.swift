@@ -61,7 +61,7 @@ package struct StallExperiment {
     ) -> Outcome {
         var configuration = GossipConfiguration.lan
         configuration.lifeguard = lifeguard
-        let cluster = MembershipCluster(nodes, configuration: configuration, seed: seed)
+        let cluster = GossipSimulator(nodes, configuration: configuration, seed: seed)
         cluster.startFormed()
         cluster.run(for: .seconds(15))
         var outcome = Outcome()

@@ -10,7 +10,7 @@ package struct TrafficExperiment {
 
     package init(nodes: Int, seconds: Int, seed: UInt64) {
         self.nodes = nodes
-        let cluster = MembershipCluster(nodes, configuration: .lan, seed: seed)
+        let cluster = GossipSimulator(nodes, configuration: .lan, seed: seed)
         cluster.startFormed()
         cluster.run(for: .seconds(20))
         let before = Self.total(cluster)
@@ -22,7 +22,7 @@ package struct TrafficExperiment {
         maxQueueLength = cluster.nodes.map { $0?.queuedUpdates ?? 0 }.max() ?? 0
     }
 
-    private static func total(_ cluster: MembershipCluster) -> TrafficCount {
+    private static func total(_ cluster: GossipSimulator) -> TrafficCount {
         cluster.nodes.reduce(into: TrafficCount()) { sum, node in
             let own = node?.statistics.sent.total ?? TrafficCount()
             sum.packets += own.packets

@@ -64,7 +64,7 @@ final class SimulatedDisk: SegmentLog, @unchecked Sendable {
     /// Syncs the log, writes a checkpoint and deletes the files that it makes obsolete.
     ///
     /// - Parameter leavesFiles: Simulates a crash between the checkpoint and the deletion.
-    func writeCheckpoint(of node: inout Node, leavesFiles: Bool, now: EventTime) {
+    func writeCheckpoint(of node: inout Node, leavesFiles: Bool, now: MonotonicAndWallTime) {
         write(&node)
         sync()
         var (newCheckpoint, freed) = node.makeCheckpoint()

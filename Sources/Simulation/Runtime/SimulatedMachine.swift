@@ -12,7 +12,7 @@ final class SimulatedMachine {
     /// The node ID to use without persisted state. It is the same after every restart (rule S1).
     let id: NodeID
     let hasDisk: Bool
-    var persistedState: PersistentState?
+    var persistedState: PersistedNodeState?
     /// The disk with the node's write-ahead log; nil if records are kept only in memory.
     var wal: SimulatedDisk?
     /// Offset of the wall clock from true time, excluding drift.
@@ -83,8 +83,8 @@ final class SimulatedProcess {
     }
 
     init(
-        configuration: NodeConfiguration, state: PersistentState, vault: KeyVault?, seed: UInt64,
-        now: EventTime, records: SimulatedDisk? = nil
+        configuration: NodeConfiguration, state: PersistedNodeState, vault: KeyVault?, seed: UInt64,
+        now: MonotonicAndWallTime, records: SimulatedDisk? = nil
     ) {
         self.vault = vault
         node = Node(

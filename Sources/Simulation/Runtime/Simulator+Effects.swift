@@ -67,7 +67,9 @@ extension Simulator {
         case .halt(let reason): violations.append("\(machine.name) halted: \(reason)")
         case .log(let event):
             log {
-                String(decoding: LogLine.text(event, node: machine.name, at: wall), as: UTF8.self)
+                String(
+                    decoding: LogLineFormatter.text(event, node: machine.name, at: wall),
+                    as: UTF8.self)
             }
         }
     }

@@ -41,10 +41,12 @@ extension Simulator {
 
     /// Returns the node's identity with a new boot epoch (the number of this run), as the server
     /// computes it (rule S1).
-    private func loadState(_ machine: SimulatedMachine, _ moment: EventTime) -> PersistentState {
+    private func loadState(_ machine: SimulatedMachine, _ moment: MonotonicAndWallTime)
+        -> PersistedNodeState
+    {
         let started = UInt64(max(1, moment.wall.milliseconds))
         guard var state = machine.persistedState else {
-            return PersistentState(id: machine.id, bootEpoch: started)
+            return PersistedNodeState(id: machine.id, bootEpoch: started)
         }
         state.bootEpoch = max(state.bootEpoch + 1, started)
         return state

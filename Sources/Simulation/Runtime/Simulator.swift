@@ -36,7 +36,7 @@ final class Simulator {
     var checkedGreps = 0
     var retries = 0
     var workload: KeyValueWorkload
-    var ledger: LedgerWorkload
+    var ledger: TransactionQueueLeaseWorkload
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
     var finalEntries: [Key: Entry?] = [:]
@@ -56,7 +56,8 @@ final class Simulator {
             skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1),
             allowsEviction: plan.evictingMemory != nil)
         clients = (0..<plan.clients + (plan.hasLedger ? 3 : 0)).map { SimulatedClient(number: $0) }
-        ledger = LedgerWorkload(skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
+        ledger = TransactionQueueLeaseWorkload(
+            skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
         workload = KeyValueWorkload(plan)
         var machines: [SimulatedMachine] = []
         for index in 0..<plan.nodes {
@@ -79,13 +80,14 @@ final class Simulator {
 
     /// Returns the time on a machine: its clock readings, adjusted by its node's estimate of
     /// cluster time.
-    func moment(_ machine: SimulatedMachine) -> EventTime {
+    func moment(_ machine: SimulatedMachine) -> MonotonicAndWallTime {
         let raw = clocks(of: machine)
         return machine.process?.node.advanceClock(raw) ?? raw
     }
 
-    private func clocks(of machine: SimulatedMachine) -> EventTime {
-        EventTime(instant: Instant(nanoseconds: now), wall: wall + machine.clockError(at: now))
+    private func clocks(of machine: SimulatedMachine) -> MonotonicAndWallTime {
+        MonotonicAndWallTime(
+            instant: Instant(nanoseconds: now), wall: wall + machine.clockError(at: now))
     }
 
     /// The time at which the checks consider values expired: true time, or the median of the nodes'
@@ -146,7 +148,7 @@ final class Simulator {
     /// Calls `body` with a machine's node and then performs the I/O that the node requests. Does
     /// nothing if the node is down, or if `boot` refers to a run before its last restart.
     func drive(
-        _ index: Int, boot: Int? = nil, _ body: (inout Node, EventTime) -> Void
+        _ index: Int, boot: Int? = nil, _ body: (inout Node, MonotonicAndWallTime) -> Void
     ) {
         let machine = machines[index]
         guard let process = machine.process, boot == nil || boot == machine.boot else { return }

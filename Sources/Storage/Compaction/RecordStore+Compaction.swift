@@ -39,7 +39,7 @@ struct Compactor {
 
 /// A batch of live records from one segment, with their addresses and key hashes, to be compacted,
 /// evicted or spilled.
-struct RecordGroup {
+struct LiveRecordBatch {
     static let capacity = 32
 
     private(set) var count = 0
@@ -149,11 +149,11 @@ extension RecordStore {
     /// Collects the next few live records of a segment and prefetches their index entries in
     /// stages.
     @inline(__always)
-    func group(in number: Int, from start: Int) -> RecordGroup {
+    func group(in number: Int, from start: Int) -> LiveRecordBatch {
         let tail = segments.states[number].tail
-        var group = RecordGroup(start: start)
+        var group = LiveRecordBatch(start: start)
         while group.end < tail, group.end - start < Compactor.groupBytes,
-            group.count < RecordGroup.capacity
+            group.count < LiveRecordBatch.capacity
         {
             let from = RecordAddress(segment: number, offset: group.end)
             let record = segments.bases.record(from)
@@ -203,7 +203,7 @@ extension RecordStore {
     /// Copies a record, or the in-memory stub of a spilled one, to the open segment of `queue` and
     /// updates its index slot. Returns false if there is no space.
     mutating func move(
-        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentQueue
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory
     ) -> Bool {
         let size = record.footprint
         guard let to = segments.append(size, to: queue) else { return false }

@@ -4,7 +4,7 @@ extension RecordView {
     /// Returns whether this is a tombstone or expired value whose timestamp and expiry are both at
     /// or before `stable`, the time up to which the owners have agreed to purge. The result depends
     /// only on the record and that time, so all owners exclude the same records (rules A3, T4).
-    package func isPurgeable(behind stable: HybridClock) -> Bool {
+    package func isPurgeable(behind stable: HybridTimestamp) -> Bool {
         guard clock <= stable else { return false }
         let expiry = expiryMilliseconds
         return expiry == 0 ? isTombstone : expiry <= stable.wall.milliseconds
@@ -12,18 +12,18 @@ extension RecordView {
 
 }
 
-extension HybridClock {
+extension HybridTimestamp {
     /// Returns how far the purge horizon (the time up to which tombstones may be purged) must
     /// advance before a tombstone with this timestamp and expiry can be purged.
-    static func minPurgeHorizon(_ clock: HybridClock, _ expiry: Int64) -> HybridClock {
-        max(clock, HybridClock(WallTime(milliseconds: expiry)))
+    static func minPurgeHorizon(_ clock: HybridTimestamp, _ expiry: Int64) -> HybridTimestamp {
+        max(clock, HybridTimestamp(WallTime(milliseconds: expiry)))
     }
 }
 
 extension RecordStore {
     /// Removes a partition's tombstones and expired values from the store and the digest, up to
     /// `stable`, the time up to which the owners have agreed to purge. Returns the number removed.
-    package mutating func purge(_ partition: Partition, behind stable: HybridClock) -> Int {
+    package mutating func purge(_ partition: Partition, behind stable: HybridTimestamp) -> Int {
         let number = Int(partition.number)
         guard partitions[number].tombstones > 0 || partitions[number].expiring > 0 else {
             return 0
@@ -32,7 +32,8 @@ extension RecordStore {
         let count = removeAll(in: partition) { record in
             if record.isPurgeable(behind: stable) { return true }
             if record.isTombstone {
-                let horizon = HybridClock.minPurgeHorizon(record.clock, record.expiryMilliseconds)
+                let horizon = HybridTimestamp.minPurgeHorizon(
+                    record.clock, record.expiryMilliseconds)
                 earliest = min(earliest, horizon.rawValue)
             }
             return false
@@ -44,21 +45,21 @@ extension RecordStore {
 
     /// Removes all records with timestamps up to `limit`, because they may have been deleted on
     /// other replicas. Returns the number removed.
-    package mutating func discard(_ partition: Partition, upTo limit: HybridClock) -> Int {
+    package mutating func discard(_ partition: Partition, upTo limit: HybridTimestamp) -> Int {
         removeAll(in: partition) { $0.clock <= limit }
     }
 
     /// Returns a lower bound on how far the purge horizon (the time up to which tombstones may be
     /// purged) must advance to free any tombstone of the partition; nil if it has no tombstones.
-    package func earliestPurge(in partition: Partition) -> HybridClock? {
+    package func earliestPurge(in partition: Partition) -> HybridTimestamp? {
         let state = partitions[Int(partition.number)]
-        return state.tombstones > 0 ? HybridClock(rawValue: state.earliestPurge) : nil
+        return state.tombstones > 0 ? HybridTimestamp(rawValue: state.earliestPurge) : nil
     }
 
     /// Computes the digest of the records with timestamps up to `limit`, in one scan of the
     /// partition.
     package func digest(
-        of partition: Partition, upTo limit: HybridClock
+        of partition: Partition, upTo limit: HybridTimestamp
     ) -> PartitionDigest {
         var digest = PartitionDigest.empty
         forEachRecord(in: partition) { record in

@@ -8,8 +8,8 @@ import GrepvineDistCore
 /// raises the floor as little as possible. The table has a fixed size once allocated.
 struct EvictionHistory {
     private var table: MemorySegment?
-    private var floors = [HybridClock](
-        repeating: HybridClock(rawValue: 0), count: Partition.count)
+    private var floors = [HybridTimestamp](
+        repeating: HybridTimestamp(rawValue: 0), count: Partition.count)
     /// The region of the table that each partition uses; nil for a partition that this node does
     /// not own.
     private var regions: [Int?] = Array(0..<Partition.count)
@@ -68,7 +68,7 @@ struct EvictionHistory {
     }
 
     /// Records that versions of a key up to this timestamp were evicted.
-    mutating func insert(_ id: UInt64, _ partition: Partition, _ clock: HybridClock) {
+    mutating func insert(_ id: UInt64, _ partition: Partition, _ clock: HybridTimestamp) {
         isEmpty = false
         allocate()
         guard let bucket = bucket(of: id, partition) else {
@@ -85,7 +85,7 @@ struct EvictionHistory {
         // A full bucket drops its lowest timestamp, which then raises the floor: the bound that
         // covers all keys without an entry. An empty entry has timestamp 0 and so raises nothing.
         let displaced = min(bucket[2 * lowest + 1], clock.rawValue)
-        raiseFloor(partition, to: HybridClock(rawValue: displaced))
+        raiseFloor(partition, to: HybridTimestamp(rawValue: displaced))
         guard bucket[2 * lowest + 1] < clock.rawValue else { return }
         if bucket[2 * lowest] == 0 { count += 1 }
         bucket[2 * lowest] = id
@@ -93,16 +93,16 @@ struct EvictionHistory {
     }
 
     /// Returns the highest timestamp at which the key may have been evicted; 0 if it never was.
-    func limit(of id: UInt64, _ partition: Partition) -> HybridClock {
+    func limit(of id: UInt64, _ partition: Partition) -> HybridTimestamp {
         max(floor(of: partition), exactTimestamp(id, partition))
     }
 
-    func exactTimestamp(_ id: UInt64, _ partition: Partition) -> HybridClock {
-        guard let bucket = bucket(of: id, partition) else { return HybridClock(rawValue: 0) }
+    func exactTimestamp(_ id: UInt64, _ partition: Partition) -> HybridTimestamp {
+        guard let bucket = bucket(of: id, partition) else { return HybridTimestamp(rawValue: 0) }
         for way in 0..<Self.ways where bucket[2 * way] == id {
-            return HybridClock(rawValue: bucket[2 * way + 1])
+            return HybridTimestamp(rawValue: bucket[2 * way + 1])
         }
-        return HybridClock(rawValue: 0)
+        return HybridTimestamp(rawValue: 0)
     }
 
     /// Removes a key's entry once a newer value has been stored.
@@ -114,20 +114,21 @@ struct EvictionHistory {
         }
     }
 
-    func floor(of partition: Partition) -> HybridClock { floors[Int(partition.number)] }
+    func floor(of partition: Partition) -> HybridTimestamp { floors[Int(partition.number)] }
 
-    mutating func raiseFloor(_ partition: Partition, to clock: HybridClock) {
+    mutating func raiseFloor(_ partition: Partition, to clock: HybridTimestamp) {
         let number = Int(partition.number)
         if clock.rawValue > 0 { isEmpty = false }
         floors[number] = max(floors[number], clock)
     }
 
     /// Returns the key ids and timestamps recorded for a partition, in no particular order.
-    func entries(of partition: Partition) -> [(name: UInt64, clock: HybridClock)] {
+    func entries(of partition: Partition) -> [(name: UInt64, clock: HybridTimestamp)] {
         guard let words = words(of: partition) else { return [] }
-        var entries: [(UInt64, HybridClock)] = []
+        var entries: [(UInt64, HybridTimestamp)] = []
         for position in 0..<buckets * Self.ways where words[2 * position] != 0 {
-            entries.append((words[2 * position], HybridClock(rawValue: words[2 * position + 1])))
+            entries.append(
+                (words[2 * position], HybridTimestamp(rawValue: words[2 * position + 1])))
         }
         return entries
     }
@@ -136,13 +137,13 @@ struct EvictionHistory {
     /// they are fetched again from other owners.
     mutating func reset(_ partition: Partition) {
         collapseIntoFloor(partition)
-        floors[Int(partition.number)] = HybridClock(rawValue: 0)
+        floors[Int(partition.number)] = HybridTimestamp(rawValue: 0)
     }
 
     private mutating func collapseIntoFloor(_ partition: Partition) {
         guard let words = words(of: partition) else { return }
         for position in 0..<buckets * Self.ways where words[2 * position] != 0 {
-            raiseFloor(partition, to: HybridClock(rawValue: words[2 * position + 1]))
+            raiseFloor(partition, to: HybridTimestamp(rawValue: words[2 * position + 1]))
             (words[2 * position], words[2 * position + 1]) = (0, 0)
             count -= 1
         }

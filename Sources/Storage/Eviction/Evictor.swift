@@ -90,7 +90,8 @@ package enum EvictionNotice {
             return nil
         }
         let version = Version(
-            clock: HybridClock(rawValue: load(0, as: UInt64.self)), origin: load(8, as: UInt64.self)
+            clock: HybridTimestamp(rawValue: load(0, as: UInt64.self)),
+            origin: load(8, as: UInt64.self)
         )
         let key = UnsafeRawBufferPointer(rebasing: bytes[headerSize..<headerSize + length])
         return (key, version, headerSize + length)

@@ -9,7 +9,7 @@ extension RecordStore {
 
     /// Makes all partitions reject writes with timestamps up to `clock` for keys that have no
     /// value. Used when a previous boot evicted values and their keys are unknown.
-    package mutating func raiseEvictionFloors(upTo clock: HybridClock) {
+    package mutating func raiseEvictionFloors(upTo clock: HybridTimestamp) {
         for partition in Partition.all { evictor.history.raiseFloor(partition, to: clock) }
     }
 
@@ -156,7 +156,7 @@ extension RecordStore {
     /// it may have had; nil if the key was never evicted.
     package func evictionLimit(
         of key: UnsafeRawBufferPointer, _ partition: Partition
-    ) -> HybridClock? {
+    ) -> HybridTimestamp? {
         guard !evictor.history.isEmpty else { return nil }
         let limit = evictor.history.limit(of: EvictionHistory.keyID(of: key), partition)
         return limit.rawValue > 0 ? limit : nil
@@ -167,7 +167,7 @@ extension RecordStore {
     /// copied from another owner is always allowed, because all owners must have it.
     func evictionLimit(
         _ source: borrowing RecordWriter.Source, _ hash: KeyHash, isCopy: Bool
-    ) -> HybridClock? {
+    ) -> HybridTimestamp? {
         if isCopy, source.kind == .tombstone, source.expiry == nil { return nil }
         guard let limit = evictionLimit(of: source.key, hash.partition) else { return nil }
         return source.version.clock <= limit ? limit : nil
@@ -184,7 +184,7 @@ extension RecordStore {
 extension RecordStore {
     package func evictions(
         of partition: Partition
-    ) -> (floor: HybridClock, entries: [(name: UInt64, clock: HybridClock)]) {
+    ) -> (floor: HybridTimestamp, entries: [(name: UInt64, clock: HybridTimestamp)]) {
         (evictor.history.floor(of: partition), evictor.history.entries(of: partition))
     }
 
@@ -192,8 +192,8 @@ extension RecordStore {
     /// it rules out. `names` holds the key ids that the other owner stores, or is nil if both store
     /// the same keys.
     package mutating func mergeEvictionHistory(
-        of partition: Partition, floor: HybridClock,
-        _ entries: [(name: UInt64, clock: HybridClock)], holding names: Set<UInt64>?
+        of partition: Partition, floor: HybridTimestamp,
+        _ entries: [(name: UInt64, clock: HybridTimestamp)], holding names: Set<UInt64>?
     ) {
         guard floor.rawValue > 0 || !entries.isEmpty else { return }
         evictor.history.raiseFloor(partition, to: floor)

@@ -46,7 +46,7 @@ struct IndexPage {
     }
 
     /// Prefetches the header and key of every record in the page, ahead of a scan.
-    func prefetchRecords(_ bases: SegmentBases) {
+    func prefetchRecords(_ bases: SegmentBaseAddresses) {
         for slot in UnsafeBufferPointer(start: slots, count: slotCount) where slot != 0 {
             bases.prefetchHeader(at: RecordAddress(slot: slot))
         }

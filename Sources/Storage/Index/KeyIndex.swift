@@ -18,7 +18,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
 
     let tables: UnsafeMutablePointer<PartitionKeyIndex>
     let pageLines: Int
-    private var slotCache = SlotCache()
+    private var slotCache = IndexSlotCache()
     private let seed: UInt64
     private let hashMask: UInt64
 
@@ -86,7 +86,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     /// Returns the slot of a key. The pointer is valid until the next insertion or removal.
     @inline(__always)
     func slot(
-        of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ bases: SegmentBases
+        of key: UnsafeRawBufferPointer, _ hash: KeyHash, _ bases: SegmentBaseAddresses
     ) -> UnsafeMutablePointer<UInt64>? {
         if let slot = slotCache[hash], bases.record(RecordAddress(slot: slot.pointee)).hasKey(key) {
             return slot
@@ -133,12 +133,12 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     }
 
     /// Inserts a key that is not yet in the index.
-    mutating func insert(_ hash: KeyHash, _ address: RecordAddress, _ bases: SegmentBases) {
+    mutating func insert(_ hash: KeyHash, _ address: RecordAddress, _ bases: SegmentBaseAddresses) {
         insert(hash, hash.fingerprint << 48 | address.bits, bases)
     }
 
     /// Inserts an already encoded slot value for a key that is not yet in the index.
-    mutating func insert(_ hash: KeyHash, _ slot: UInt64, _ bases: SegmentBases) {
+    mutating func insert(_ hash: KeyHash, _ slot: UInt64, _ bases: SegmentBaseAddresses) {
         let table = tables + hash.tableNumber
         slotCache.removeAll()
         bytes += ensureCapacity(in: table, hash, bases)
@@ -185,7 +185,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     }
 }
 
-extension SegmentBases {
+extension SegmentBaseAddresses {
     /// Prefetches a record's header and a short key, which may span two cache lines.
     @inline(__always)
     func prefetchHeader(at address: RecordAddress) {

@@ -84,7 +84,7 @@ struct PartitionKeyIndex {
 
 extension KeyIndex {
     /// Rebuilds a partition's pages if most of their slots are unused after removals.
-    mutating func shrink(_ partition: Partition, _ bases: SegmentBases) {
+    mutating func shrink(_ partition: Partition, _ bases: SegmentBaseAddresses) {
         let table = tables + Int(partition.number)
         let bytes = table.pointee.bytes
         let count = table.pointee.count
@@ -101,7 +101,8 @@ extension KeyIndex {
     /// Grows or splits pages until one more key with this hash fits. Returns the number of bytes
     /// added to the index.
     func ensureCapacity(
-        in table: UnsafeMutablePointer<PartitionKeyIndex>, _ hash: KeyHash, _ bases: SegmentBases
+        in table: UnsafeMutablePointer<PartitionKeyIndex>, _ hash: KeyHash,
+        _ bases: SegmentBaseAddresses
     ) -> Int {
         var grown = 0
         if table.pointee.pages == nil {
@@ -147,7 +148,7 @@ extension KeyIndex {
     /// records are prefetched together and their keys rehashed.
     private func split(
         _ page: UnsafeMutablePointer<IndexPage>, in table: PartitionKeyIndex,
-        _ bases: SegmentBases
+        _ bases: SegmentBaseAddresses
     ) -> Int {
         let old = page.pointee
         guard let slots = old.slots else {

@@ -86,7 +86,7 @@ package final class MemorySegment: @unchecked Sendable {
     /// Releases the unused memory at the end of the segment. Keeps the huge pages that hold records
     /// up to `tail`, and the next one if appends will soon reach it.
     func releasePages(behind tail: Int) {
-        let hugePageSize = Int(UpcomingHugePage.size)
+        let hugePageSize = Int(HugePageToPrefault.size)
         let first = Int(bitPattern: base)
         let ahead: Int = first + tail + hugePageSize / 2
         let offset: Int = (ahead / hugePageSize + 1) * hugePageSize - first

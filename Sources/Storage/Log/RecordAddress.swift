@@ -18,7 +18,7 @@ struct RecordAddress: Hashable {
 
 /// The base address of each segment, indexed by segment number. A lookup needs no other segment
 /// state.
-struct SegmentBases {
+struct SegmentBaseAddresses {
     let pointers: UnsafeMutablePointer<UnsafeMutableRawPointer?>
 
     /// Returns a pointer to the record. The segment must exist, which holds for every address in

@@ -38,8 +38,8 @@ package struct RecordView {
 
     package var partition: Partition { RecordLayout.partition(flags) }
 
-    package var clock: HybridClock {
-        HybridClock(rawValue: load(RecordLayout.clock, as: UInt64.self))
+    package var clock: HybridTimestamp {
+        HybridTimestamp(rawValue: load(RecordLayout.clock, as: UInt64.self))
     }
 
     package var version: Version {

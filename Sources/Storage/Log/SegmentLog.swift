@@ -71,7 +71,7 @@ package struct SegmentRestoreResult: Sendable {
     /// The number of bytes after the last valid record, left by a torn write.
     package var tornBytes = 0
     /// The highest timestamp of any restored record.
-    package var latest = HybridClock(rawValue: 0)
+    package var latest = HybridTimestamp(rawValue: 0)
     /// The node's own metadata records with their sequence numbers, in no particular order.
     package var metadataRecords: [(number: UInt64, bytes: [UInt8])] = []
 
@@ -130,7 +130,7 @@ extension RecordStore {
         value.withUnsafeBytes { value in
             Self.metadataKey.bytes.withUnsafeBytes { key in
                 let source = RecordWriter.Source(
-                    key: key, version: Version(clock: HybridClock(rawValue: number), origin: 0),
+                    key: key, version: Version(clock: HybridTimestamp(rawValue: number), origin: 0),
                     kind: .value, expiry: nil, contentType: .metadataRecord,
                     partition: Partition(of: Self.metadataKey), value: value)
                 guard let address = segments.append(source.size) else { return false }

@@ -2,7 +2,7 @@ import CLinux
 
 /// The class of records that a segment holds. Each class has its own open segment; `new` and `main`
 /// are the two S3-FIFO eviction queues.
-enum SegmentQueue: Int {
+enum SegmentCategory: Int {
     /// Newly written records.
     case new
     /// Records that have survived an eviction scan (rule E1).
@@ -28,7 +28,7 @@ struct SegmentState {
     var persistedOffset = 0
     var hasUnpersistedBytes = false
     var isOpen = false
-    var queue = SegmentQueue.new
+    var queue = SegmentCategory.new
     /// Whether the segment has been spilled to disk, leaving only stubs of its records in memory.
     var isCold = false
     /// The segment's position in its eviction queue; the lowest is scanned first.

@@ -4,10 +4,10 @@
 /// `@unchecked Sendable`: the table is the sole owner of its memory and is noncopyable.
 struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var states = [SegmentState()]
-    private(set) var bases = SegmentBases(pointers: .allocate(capacity: 64))
+    private(set) var bases = SegmentBaseAddresses(pointers: .allocate(capacity: 64))
     private var basesCapacity = 64
     private var freeNumbers: [Int] = []
-    /// The number of the open segment of each `SegmentQueue`; 0 for none.
+    /// The number of the open segment of each `SegmentCategory`; 0 for none.
     private var open = InlineArray<4, Int>(repeating: 0)
     /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
     private var spare: MemorySegment?
@@ -45,7 +45,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
     /// The huge page that appends will reach next, until the caller takes it for prefaulting.
-    var upcoming: UpcomingHugePage?
+    var upcoming: HugePageToPrefault?
 
     init(maxSegmentSize: Int, firstSegmentSize: Int) {
         self.maxSegmentSize = maxSegmentSize
@@ -68,7 +68,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// Returns the bytes that `append` would have to map for a record of `size` bytes; usually 0.
     func bytesToMap(for size: Int) -> Int {
         if size <= maxSharedRecordSize {
-            let number = open[SegmentQueue.new.rawValue]
+            let number = open[SegmentCategory.new.rawValue]
             if number != 0, states[number].tail + size <= states[number].capacity { return 0 }
             if let spare, spare.capacity >= size { return 0 }
         }
@@ -76,7 +76,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     }
 
     /// Allocates space for a record of `size` bytes; nil if memory or log space is exhausted.
-    mutating func append(_ size: Int, to queue: SegmentQueue = .new) -> RecordAddress? {
+    mutating func append(_ size: Int, to queue: SegmentCategory = .new) -> RecordAddress? {
         if size > maxSharedRecordSize {
             guard let number = add(MemorySegment(bytes: newSegmentSize(for: size)), queue) else {
                 return nil
@@ -210,7 +210,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         }
         states[number].tail += size
         let start = bases.pointer(RecordAddress(segment: number, offset: offset))
-        if let page = UpcomingHugePage(
+        if let page = HugePageToPrefault(
             appending: size, at: start, remaining: states[number].capacity - offset)
         {
             upcoming = page
@@ -228,7 +228,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
     }
 
-    private mutating func openNext(for size: Int, _ queue: SegmentQueue) -> Int? {
+    private mutating func openNext(for size: Int, _ queue: SegmentCategory) -> Int? {
         let segment: MemorySegment?
         if let spare, spare.capacity >= size {
             segment = spare
@@ -258,7 +258,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         if states[number].deadBytes == states[number].tail { free(number) }
     }
 
-    private mutating func add(_ segment: MemorySegment?, _ queue: SegmentQueue) -> Int? {
+    private mutating func add(_ segment: MemorySegment?, _ queue: SegmentCategory) -> Int? {
         guard let segment else { return nil }
         lastSerial += 1
         guard queue == .stubs || segmentLog?.begin(lastSerial, segment) ?? true else { return nil }
@@ -266,7 +266,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     }
 
     private mutating func add(
-        _ segment: MemorySegment, _ serial: UInt64, _ queue: SegmentQueue
+        _ segment: MemorySegment, _ serial: UInt64, _ queue: SegmentCategory
     ) -> Int? {
         let number = freeNumbers.popLast() ?? states.count
         guard number < RecordAddress.maxSegments else { return nil }
@@ -292,7 +292,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         grown.moveInitialize(from: bases.pointers, count: basesCapacity)
         (grown + basesCapacity).initialize(repeating: nil, count: basesCapacity)
         bases.pointers.deallocate()
-        bases = SegmentBases(pointers: grown)
+        bases = SegmentBaseAddresses(pointers: grown)
         basesCapacity *= 2
     }
 

@@ -8,7 +8,9 @@ package import GrepvineDistCore
 
 /// Reads the operating system's monotonic and wall clocks.
 package enum SystemClock {
-    package static func now() -> EventTime { EventTime(instant: instant(), wall: wall()) }
+    package static func now() -> MonotonicAndWallTime {
+        MonotonicAndWallTime(instant: instant(), wall: wall())
+    }
 
     /// Returns the current time of the monotonic clock.
     package static func instant() -> Instant { Instant(nanoseconds: read(CLOCK_MONOTONIC)) }

@@ -103,7 +103,7 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
         let base = start.assumingMemoryBound(to: UInt8.self)
         if remainingArguments < 0 {
             guard base[0] == UInt8(ascii: "*") else { return inlineCommand(base, bytes.count) }
-            switch RESPLength.parse(base, from: 1, to: bytes.count) {
+            switch RESPLengthParseResult.parse(base, from: 1, to: bytes.count) {
             case .incomplete: return .needMore(bytes.count + 1)
             case .length(let count, let next) where count <= limits.maxArguments:
                 remainingArguments = max(count, 0)
@@ -157,7 +157,7 @@ extension RESPCommandDecoder {
                 return .invalid(.expectedBulk(got: base[offset]))
             }
             guard
-                case .length(let count, let start) = RESPLength.parse(
+                case .length(let count, let start) = RESPLengthParseResult.parse(
                     base, from: offset &+ 1, to: end)
             else { return handleUnparsedLength(base, offset, end) }
             let next = start &+ count &+ 2
@@ -177,7 +177,7 @@ extension RESPCommandDecoder {
     private mutating func handleUnparsedLength(
         _ base: UnsafeMutablePointer<UInt8>, _ offset: Int, _ end: Int
     ) -> RESPCommandDecodeResult {
-        if case .incomplete = RESPLength.parse(base, from: offset + 1, to: end) {
+        if case .incomplete = RESPLengthParseResult.parse(base, from: offset + 1, to: end) {
             return wait(at: offset, for: end + 1)
         }
         return .invalid(.invalidBulkLength)
@@ -218,7 +218,7 @@ extension RESPCommandDecoder {
                 throw .expectedBulk(got: bytes[skipped])
             }
             let base = start.assumingMemoryBound(to: UInt8.self)
-            switch RESPLength.parse(base, from: skipped + 1, to: bytes.count) {
+            switch RESPLengthParseResult.parse(base, from: skipped + 1, to: bytes.count) {
             case .incomplete: return skipped
             case .length(let count, let next) where 0...RESPLimits.protocolMaxBulkLength ~= count:
                 position = next - skipped + count + 2

@@ -90,7 +90,7 @@ package struct RESPReplyScanner: Sendable {
         _ base: UnsafePointer<UInt8>, _ end: Int, isBulk: Bool, valuesPerEntry: Int,
         completedValues: Int
     ) -> Outcome? {
-        switch RESPLength.parse(base, from: offset + 1, to: end) {
+        switch RESPLengthParseResult.parse(base, from: offset + 1, to: end) {
         case .incomplete: return .needMore
         case .invalid: return .invalid(.invalidLength)
         case .length(let count, let start):

@@ -140,7 +140,8 @@ extension Client {
             // A large collection is written as nodes store it: its chunks first, then the record
             // that refers to them.
             let now = Version(
-                clock: HybridClock(SystemClock.wall()), origin: UInt64.random(in: .min ... .max))
+                clock: HybridTimestamp(SystemClock.wall()), origin: UInt64.random(in: .min ... .max)
+            )
             let list = ChunkedList.splitIntoChunks(
                 StoredValue(record.value, record.contentType), of: record.key, under: now,
                 size: NodeLimits().chunkSize)

@@ -6,8 +6,8 @@ final class BenchConnection {
     /// Whether the generator has registered the socket for write events.
     var isWatchedForWriting = false
     private let connection: Connection
-    private var batch = CommandBatch(.get, capacity: 1, valueSize: 0)
-    private var scanner = ReplyScanner(.get, valueSize: 0)
+    private var batch = BenchPipelineBuffer(.get, capacity: 1, valueSize: 0)
+    private var scanner = BenchReplyScanner(.get, valueSize: 0)
     /// The scheduled send time of each operation in the batch, in monotonic nanoseconds.
     private var due: [Int64] = []
     private var replyCount = 0
@@ -31,9 +31,9 @@ final class BenchConnection {
 
     func prepare(_ plan: LoadGenerator.RoundOptions) {
         precondition(!isBusy, "round started with \(due.count - replyCount) replies outstanding")
-        batch = CommandBatch(
+        batch = BenchPipelineBuffer(
             plan.operation, capacity: plan.pipeline, valueSize: plan.valueSize)
-        scanner = ReplyScanner(plan.operation, valueSize: plan.valueSize)
+        scanner = BenchReplyScanner(plan.operation, valueSize: plan.valueSize)
         due.removeAll(keepingCapacity: true)
         due.reserveCapacity(plan.pipeline)
         replyCount = 0
@@ -49,7 +49,9 @@ final class BenchConnection {
         try flush()
     }
 
-    func advance(_ readiness: PollEvent, now: Int64, into round: inout BenchRound) throws {
+    func advance(_ readiness: PollEvent, now: Int64, into round: inout BenchRoundMeasurements)
+        throws
+    {
         if readiness.isWritable { try flush() }
         guard readiness.isReadable || readiness.isHungUp else { return }
         switch connection.fill() {
@@ -69,7 +71,7 @@ final class BenchConnection {
         }
     }
 
-    private func countReplies(at now: Int64, into round: inout BenchRound) throws {
+    private func countReplies(at now: Int64, into round: inout BenchRoundMeasurements) throws {
         var rest = UnsafeRawBufferPointer(connection.input.readable)
         let available = rest.count
         scan: while rest.count > 0 {

@@ -5,12 +5,12 @@ import GrepvineTransport
 struct BenchResult: Sendable {
     var operation: BenchOperation
     var pipeline: Int
-    var round: BenchRound
+    var round: BenchRoundMeasurements
     /// The lowest and highest throughput of any round, in operations per second.
     var slowest: Double
     var fastest: Double
 
-    init(_ operation: BenchOperation, pipeline: Int, _ rounds: [BenchRound]) {
+    init(_ operation: BenchOperation, pipeline: Int, _ rounds: [BenchRoundMeasurements]) {
         self.operation = operation
         self.pipeline = pipeline
         round = .median(of: rounds)

@@ -15,7 +15,7 @@ struct ClusterBench {
     private let console: Console
     private let values: ResolvedSettings
     private let access: ClientFactory
-    private let workload: ClusterWorkload
+    private let workload: ClusterBenchWorkload
     private let modes: [Mode]
 
     init(_ invocation: Invocation) throws(CommandError) {
@@ -27,7 +27,7 @@ struct ClusterBench {
             }
         }
         access = invocation.cluster
-        workload = ClusterWorkload(
+        workload = ClusterBenchWorkload(
             keys: values.integer("keys"), size: values.integer("size"),
             level: values.consistency("consistency"), clients: values.integer("clients"))
         let mode = values.text("mode")
@@ -39,7 +39,7 @@ struct ClusterBench {
             try await access.use { try await workload.load($0) }
             console.printMessage("loaded \(BenchReport.grouped(workload.keys)) keys")
         }
-        var results: [ClusterResult] = []
+        var results: [ClusterBenchResult] = []
         for operation in values.texts("test").compactMap(BenchOperation.init) {
             results += try await measure(operation)
         }
@@ -47,8 +47,8 @@ struct ClusterBench {
         return results.allSatisfy { $0.result.isErrorFree } ? .success : .negative
     }
 
-    private func measure(_ operation: BenchOperation) async throws -> [ClusterResult] {
-        var rounds = [[BenchRound]](repeating: [], count: modes.count)
+    private func measure(_ operation: BenchOperation) async throws -> [ClusterBenchResult] {
+        var rounds = [[BenchRoundMeasurements]](repeating: [], count: modes.count)
         for number in 0..<values.integer("rounds") {
             for (index, mode) in modes.enumerated() {
                 let seed = UInt64(values.integer("seed") + number)
@@ -63,31 +63,31 @@ struct ClusterBench {
             console.printMessage("first error: \(error)")
         }
         return zip(modes, rounds).map { mode, rounds in
-            ClusterResult(mode: mode, result: BenchResult(operation, pipeline: 1, rounds))
+            ClusterBenchResult(mode: mode, result: BenchResult(operation, pipeline: 1, rounds))
         }
     }
 
-    private func report(_ results: [ClusterResult]) {
+    private func report(_ results: [ClusterBenchResult]) {
         guard !values.toggle("json") else {
-            return console.output.write(ClusterReport.json(results))
+            return console.output.write(ClusterBenchReport.json(results))
         }
         console.printMessage(
             "\(values.integer("clients")) concurrent requests,"
                 + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
                 + " consistency \(workload.level?.rawValue ?? "default"), median of"
                 + " \(values.integer("rounds")) × \(values.integer("seconds")) s")
-        console.output.write(ClusterReport.table(results))
+        console.output.write(ClusterBenchReport.table(results))
     }
 }
 
 /// The result of a cluster benchmark for one operation and routing mode.
-struct ClusterResult: Sendable {
+struct ClusterBenchResult: Sendable {
     var mode: ClusterBench.Mode
     var result: BenchResult
 }
 
 /// The GET and SET requests that a cluster benchmark sends.
-struct ClusterWorkload: Sendable {
+struct ClusterBenchWorkload: Sendable {
     let keys: Int
     let size: Int
     let level: Consistency?
@@ -113,12 +113,12 @@ struct ClusterWorkload: Sendable {
     /// Runs one round: `clients` tasks each send requests back to back for `duration`.
     func round(
         _ operation: BenchOperation, _ client: Client, for duration: Duration, seed: UInt64
-    ) async throws -> BenchRound {
+    ) async throws -> BenchRoundMeasurements {
         // Warm up, so that topology discovery and connection setup are not measured.
         for number in 0..<min(keys, 64) { _ = try await client.get(BenchKey.key(number)) }
         let start = CurrentProcess.monotonicNanoseconds
         let end = start + duration.wholeNanoseconds
-        var round = await withTaskGroup(of: BenchRound.self) { group in
+        var round = await withTaskGroup(of: BenchRoundMeasurements.self) { group in
             for task in 0..<clients {
                 group.addTask {
                     let draws = KeySequence.uniform(
@@ -126,7 +126,7 @@ struct ClusterWorkload: Sendable {
                     return await runRequests(operation, client, until: end, draws)
                 }
             }
-            return await group.reduce(into: BenchRound()) { $0.merge($1) }
+            return await group.reduce(into: BenchRoundMeasurements()) { $0.merge($1) }
         }
         round.elapsed = CurrentProcess.monotonicNanoseconds - start
         return round
@@ -134,8 +134,8 @@ struct ClusterWorkload: Sendable {
 
     private func runRequests(
         _ operation: BenchOperation, _ client: Client, until end: Int64, _ keys: KeySequence
-    ) async -> BenchRound {
-        var round = BenchRound()
+    ) async -> BenchRoundMeasurements {
+        var round = BenchRoundMeasurements()
         var keys = keys
         var now = CurrentProcess.monotonicNanoseconds
         while now < end {
@@ -170,17 +170,18 @@ struct ClusterWorkload: Sendable {
 }
 
 /// Formats cluster benchmark results, comparing proxy and direct routing.
-enum ClusterReport {
+enum ClusterBenchReport {
     private static let columns = [
         "test", "mode", "ops/s", "p50 µs", "p95 µs", "p99 µs", "max µs", "p95 vs proxy",
         "misses", "errors", "wrong",
     ]
 
-    static func table(_ results: [ClusterResult]) -> String {
+    static func table(_ results: [ClusterBenchResult]) -> String {
         TextTable.text([columns] + results.map { row($0, among: results) }, leftAligned: 2)
     }
 
-    private static func row(_ line: ClusterResult, among all: [ClusterResult]) -> [String] {
+    private static func row(_ line: ClusterBenchResult, among all: [ClusterBenchResult]) -> [String]
+    {
         let round = line.result.round
         let latencies = round.latencies
         return [
@@ -195,7 +196,9 @@ enum ClusterReport {
     }
 
     /// Returns the change in p95 latency of direct routing relative to proxy routing, in percent.
-    private static func change(_ line: ClusterResult, among all: [ClusterResult]) -> String? {
+    private static func change(_ line: ClusterBenchResult, among all: [ClusterBenchResult])
+        -> String?
+    {
         guard line.mode == .direct,
             let proxy = all.first(where: {
                 $0.mode == .proxy && $0.result.operation == line.result.operation
@@ -207,7 +210,7 @@ enum ClusterReport {
         return "\(percent > 0 ? "+" : "")\(percent) %"
     }
 
-    static func json(_ results: [ClusterResult]) -> String {
+    static func json(_ results: [ClusterBenchResult]) -> String {
         JSONWriter.text(layout: .itemPerLine) { json in
             json.objects(of: results) { json, row in
                 json.member("mode", row.mode.rawValue)

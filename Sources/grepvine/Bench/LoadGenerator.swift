@@ -70,8 +70,10 @@ struct LoadGenerator: ~Copyable {
     }
 
     /// Runs one round, consuming keys from `keys`.
-    borrowing func run(_ plan: RoundOptions, keys: inout KeySequence) throws -> BenchRound {
-        var round = BenchRound()
+    borrowing func run(_ plan: RoundOptions, keys: inout KeySequence) throws
+        -> BenchRoundMeasurements
+    {
+        var round = BenchRoundMeasurements()
         let schedule = SendSchedule(plan, start: CurrentProcess.monotonicNanoseconds)
         for connection in connections { connection.prepare(plan) }
         // A short scheduler time slice keeps this thread's own wait for the CPU out of the measured

@@ -20,7 +20,8 @@ struct ServerBench {
                 timeout: values.duration("timeout"))
         }
 
-        func run(_ plan: LoadGenerator.RoundOptions, _ keys: inout KeySequence) throws -> BenchRound
+        func run(_ plan: LoadGenerator.RoundOptions, _ keys: inout KeySequence) throws
+            -> BenchRoundMeasurements
         {
             let before = process.flatMap(CPUTime.used)
             var round = try generator.run(plan, keys: &keys)
@@ -44,7 +45,7 @@ struct ServerBench {
     func run() throws -> ExitCode {
         let targets = try targets()
         if !values.toggle("skip-load") { for target in targets { try load(target) } }
-        var groups: [[ServerResult]] = []
+        var groups: [[ServerBenchResult]] = []
         for operation in values.texts("test").compactMap(BenchOperation.init) {
             for pipeline in values.integers("pipeline") {
                 groups.append(try measure(operation, pipeline, targets))
@@ -84,13 +85,13 @@ struct ServerBench {
     /// Measures one operation on every server, using the same random keys for each.
     private func measure(
         _ operation: BenchOperation, _ pipeline: Int, _ targets: [Target]
-    ) throws -> [ServerResult] {
+    ) throws -> [ServerBenchResult] {
         let plan = LoadGenerator.RoundOptions(
             operation: operation, pipeline: pipeline, valueSize: values.integer("size"),
             rate: values.optionalInteger("rate"), duration: .seconds(values.integer("seconds")))
         let seed = UInt64(values.integer("seed"))
         var draws = targets.map { _ in KeySequence.uniform(over: keys, seed: seed) }
-        var rounds = targets.map { _ in [BenchRound]() }
+        var rounds = targets.map { _ in [BenchRoundMeasurements]() }
         for _ in 0..<values.integer("rounds") {
             for (index, target) in targets.enumerated() {
                 rounds[index].append(try target.run(plan, &draws[index]))
@@ -101,13 +102,13 @@ struct ServerBench {
                 console.printMessage("first error reply from \(target.address): \(error)")
             }
             let result = BenchResult(operation, pipeline: pipeline, rounds[index])
-            return ServerResult(address: target.address, result: result)
+            return ServerBenchResult(address: target.address, result: result)
         }
     }
 
-    private func report(_ groups: [[ServerResult]]) {
+    private func report(_ groups: [[ServerBenchResult]]) {
         guard !values.toggle("json") else {
-            return console.output.write(ServerResult.json(groups))
+            return console.output.write(ServerBenchResult.json(groups))
         }
         let rate = values.optionalInteger("rate").map { "\(BenchReport.grouped($0)) ops/s" }
         let addresses = values.addresses("resp").map { "\($0)" }.joined(separator: " and ")
@@ -116,18 +117,18 @@ struct ServerBench {
                 + " \(BenchReport.grouped(keys)) keys, \(values.integer("size"))-byte values,"
                 + " \(rate ?? "no rate limit"), median of \(values.integer("rounds")) ×"
                 + " \(values.integer("seconds")) s")
-        console.output.write(ServerResult.table(groups))
+        console.output.write(ServerBenchResult.table(groups))
     }
 }
 
 /// The result of one benchmark case on one server.
-private struct ServerResult {
+private struct ServerBenchResult {
     let address: Address
     let result: BenchResult
 
     /// Formats results as a table. Each group holds the results of one benchmark case for all
     /// servers, which are compared with the first.
-    static func table(_ groups: [[ServerResult]]) -> String {
+    static func table(_ groups: [[ServerBenchResult]]) -> String {
         guard groups.contains(where: { $0.count > 1 }) else {
             return BenchReport.table(groups.joined().map(\.result))
         }
@@ -142,7 +143,7 @@ private struct ServerResult {
         return TextTable.text([header] + rows, leftAligned: 1)
     }
 
-    static func json(_ groups: [[ServerResult]]) -> String {
+    static func json(_ groups: [[ServerBenchResult]]) -> String {
         JSONWriter.text(layout: .itemPerLine) { json in
             json.objects(of: groups.joined()) { json, row in
                 json.member("server", "\(row.address)")

@@ -12,7 +12,7 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        var deletion = KeyDeletion(
+        var deletion = BulkKeyDeleter(
             invocation.cluster, level: values.consistency("consistency"),
             version: try values.version("retrying"))
         let selectsByPattern = values.rawValue("prefix") != nil || !values.rawValues("glob").isEmpty
@@ -71,7 +71,7 @@ extension Invocation {
 }
 
 /// Deletes keys concurrently and collects the failures.
-struct KeyDeletion {
+struct BulkKeyDeleter {
     private let cluster: ClientFactory
     let level: Consistency?
     /// The write version to reuse when retrying an earlier delete (`--retrying`); nil for a new

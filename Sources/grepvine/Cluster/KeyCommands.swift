@@ -37,7 +37,7 @@ extension Command {
         ]
     ) { invocation in
         let values = invocation.values
-        let value = try ValueSource.bytes(invocation.arguments[1], invocation.console)
+        let value = try ValueArgumentReader.bytes(invocation.arguments[1], invocation.console)
         if values.text("type") == "json", try !JSONFilter("$").matches(value.span.bytes) {
             throw CommandError("the value is not valid JSON; nothing was written")
         }
@@ -145,7 +145,7 @@ extension ContentType {
 }
 
 /// Reads the value argument of `set`: a literal, `@FILE`, or `-` for standard input.
-enum ValueSource {
+enum ValueArgumentReader {
     static func bytes(_ argument: RawArgument, _ console: Console) throws(CommandError) -> [UInt8] {
         if argument == "-" { return try console.readFile("/dev/stdin") }
         guard argument.hasPrefix("@") else { return argument.bytes }

@@ -116,7 +116,7 @@ struct ArgumentParser {
             return CommandError(
                 "`\(command.name)` does not support \(flag) (supported by: \(commandNames))")
         }
-        let hint = flag.hasPrefix("--") ? Suggestion.hint(for: flag, among: ownFlags) : ""
+        let hint = flag.hasPrefix("--") ? SpellingSuggestion.hint(for: flag, among: ownFlags) : ""
         return CommandError(
             "unknown flag \(flag)\(hint)"
                 + (hint.isEmpty ? "; see `grepvine \(command.name) --help`" : ""))

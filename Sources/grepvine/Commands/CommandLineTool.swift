@@ -102,7 +102,7 @@ enum CommandLineTool {
         if let name = Command.synonyms[first.lowercased()] {
             throw CommandError("unknown command `\(first)`; did you mean `grepvine \(name)`?")
         }
-        let hint = Suggestion.hint(
+        let hint = SpellingSuggestion.hint(
             for: first, among: Command.all.map(\.name), format: { "`grepvine \($0)`" })
         throw CommandError(
             "unknown command `\(first)`" + (hint.isEmpty ? "; see `grepvine help`" : hint))

@@ -5,16 +5,17 @@ import GrepvineTransport
 /// and files. Tests substitute their own.
 struct Console: Sendable {
     /// Standard output, for data only.
-    let output: Output
+    let output: BufferedOutput
     /// Standard error, for diagnostics only.
-    let errors: Output
+    let errors: BufferedOutput
     let variables: [String: RawArgument]
     let hostName: String
     /// Reads an entire file, for `--config` and `@FILE` arguments.
     let readFile: @Sendable (RawArgument) throws(CommandError) -> [UInt8]
 
     init(
-        output: Output, errors: Output, variables: [String: RawArgument], hostName: String,
+        output: BufferedOutput, errors: BufferedOutput, variables: [String: RawArgument],
+        hostName: String,
         readFile: @escaping @Sendable (RawArgument) throws(CommandError) -> [UInt8]
     ) {
         self.output = output
@@ -27,8 +28,9 @@ struct Console: Sendable {
     /// Returns the console of the running process.
     static func process() -> Console {
         Console(
-            output: Output(descriptor: STDOUT_FILENO),
-            errors: Output(descriptor: STDERR_FILENO), variables: CurrentProcess.environment,
+            output: BufferedOutput(descriptor: STDOUT_FILENO),
+            errors: BufferedOutput(descriptor: STDERR_FILENO),
+            variables: CurrentProcess.environment,
             hostName: HostName.current, readFile: FileReader.read)
     }
 

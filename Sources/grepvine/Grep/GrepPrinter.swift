@@ -8,7 +8,7 @@ struct GrepPrinter {
     /// The state of the document being printed, while more of its hits are to come.
     private var current: DocumentProgress?
     private let linePrinter: LinePrinter
-    private let json = GrepJSON()
+    private let json = RipgrepJSONEncoder()
 
     /// Running totals for a document whose hits arrive in several batches.
     private struct DocumentProgress {

@@ -19,7 +19,7 @@ struct GrepStatistics: Hashable, Sendable {
     /// Appends the `--stats` output in ripgrep's format. Both timing lines show the total elapsed
     /// time.
     func append(_ summary: GrepSummary, elapsed: Duration, to bytes: inout [UInt8]) {
-        let time = GrepJSON.seconds(elapsed)
+        let time = RipgrepJSONEncoder.seconds(elapsed)
         // A grep that returns only line counts or keys does not count individual matches, so omit
         // the "N matches" line.
         let matches = matches == 0 && matchingLines > 0 ? "" : "\n\(matches) matches"

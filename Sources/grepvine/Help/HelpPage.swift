@@ -62,7 +62,7 @@ enum HelpPage {
         "\(command.name) \(command.arguments)".trimmed
     }
 
-    private static func entry(_ example: Example) -> String {
+    private static func entry(_ example: UsageExample) -> String {
         "  grepvine \(example.line)\n" + wrapped(example.explanation, indent: 10) + "\n"
     }
 

@@ -37,7 +37,7 @@ struct LoadRun {
 
     private let walk: DocumentWalk
     private let console: Console
-    private let naming: DocumentNaming
+    private let naming: PathToKeyMapping
     private let maxDocuments: Int
     private let level: Consistency?
     private let maxValueSize: Int
@@ -48,7 +48,7 @@ struct LoadRun {
         let values = invocation.values
         self.walk = walk
         console = invocation.console
-        naming = DocumentNaming(
+        naming = PathToKeyMapping(
             prefix: values.rawValue("prefix") ?? "", strip: values.rawValue("strip") ?? "")
         maxDocuments = values.integer("concurrency")
         level = values.consistency("consistency")
@@ -64,7 +64,7 @@ struct LoadRun {
             isTerminal: console.errors.isTerminal, start: start)
         var report = LoadReport(walk)
         await withTaskGroup(of: (DocumentFile, Outcome).self) { group in
-            var window = LoadWindow(walk.files, limit: maxDocuments)
+            var window = InFlightFileLimiter(walk.files, limit: maxDocuments)
             while report.abortError == nil {
                 while let file = window.next() {
                     group.addTask { (file, await store(file, client)) }

@@ -10,8 +10,8 @@ enum PerCoreNodes {
         _ base: ServerConfiguration, count: Int, _ values: ResolvedSettings
     ) throws -> [Server] {
         if let directory = base.dataDirectory {
-            try DataDirectory.check(directory, cores: count)
-            if count > 1 { try DataDirectory.create(directory) }
+            try PerCoreDataDirectory.check(directory, cores: count)
+            if count > 1 { try PerCoreDataDirectory.create(directory) }
         }
         guard count > 1 else {
             return [try Server(base, log: LogWriter(values, name: base.node.name))]
@@ -22,7 +22,7 @@ enum PerCoreNodes {
             return try Server(perCore, log: LogWriter(values, name: perCore.node.name))
         }
         if let directory = base.dataDirectory {
-            try DataDirectory.recordCoreCount(directory, cores: count)
+            try PerCoreDataDirectory.recordCoreCount(directory, cores: count)
         }
         return servers
     }
@@ -74,7 +74,9 @@ enum PerCoreNodes {
             ? HostName.withPort("\(perCore.port)", of: HostName.current)
             : HostName.withPort("\(core + 1)", of: base.node.name)
         perCore.node.replaces = base.node.replaces.map { "\($0)-\(core + 1)" }
-        perCore.dataDirectory = base.dataDirectory.map { DataDirectory.path(of: core, in: $0) }
+        perCore.dataDirectory = base.dataDirectory.map {
+            PerCoreDataDirectory.path(of: core, in: $0)
+        }
         // `--expect` counts machines, so it is multiplied by the number of nodes per machine.
         let machines = base.node.seeds.isEmpty ? 1 : base.node.expectedNodes
         perCore.node.expectedNodes = machines.map { $0 * count }

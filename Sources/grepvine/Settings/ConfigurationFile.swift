@@ -39,7 +39,7 @@ struct ConfigurationFile {
             guard known.contains(key) else {
                 throw CommandError(
                     "\(path): unknown setting `\(key)`"
-                        + Suggestion.hint(for: key, among: known, format: { "`\($0)`" }))
+                        + SpellingSuggestion.hint(for: key, among: known, format: { "`\($0)`" }))
             }
             guard let setting = values.settings.first(where: { $0.key == key }) else { continue }
             try values.set(setting, to: RawArgument(text), from: .file(path))

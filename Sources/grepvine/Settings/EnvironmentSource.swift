@@ -15,7 +15,7 @@ enum EnvironmentSource {
             guard known.contains(name) else {
                 throw CommandError(
                     "unknown environment variable \(name)"
-                        + Suggestion.hint(for: name, among: known))
+                        + SpellingSuggestion.hint(for: name, among: known))
             }
             // An empty value counts as unset, because Compose files and templates expand unset
             // variables that way.

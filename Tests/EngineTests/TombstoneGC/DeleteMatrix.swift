@@ -60,8 +60,8 @@ struct DeleteCell: Sendable, CustomTestStringConvertible {
         """
 
     /// All versions lie between `low` and `high`.
-    private static let low = HybridClock(TestNode.start + .seconds(-200))
-    private static let high = HybridClock(TestNode.start + .seconds(-10))
+    private static let low = HybridTimestamp(TestNode.start + .seconds(-200))
+    private static let high = HybridTimestamp(TestNode.start + .seconds(-10))
     private static let none = PurgeHorizon.none
     private static let raised = PurgeHorizon(limit: high, stable: none.stable)
     private static let agreed = PurgeHorizon(limit: high, stable: high)
@@ -140,7 +140,7 @@ struct DeleteCell: Sendable, CustomTestStringConvertible {
     }
 
     private func record(_ held: RecordState, timestamp: Int64, _ value: [UInt8]) -> Record? {
-        let clock = HybridClock(TestNode.start + .seconds(timestamp))
+        let clock = HybridTimestamp(TestNode.start + .seconds(timestamp))
         let version = Version(clock: clock, origin: 5)
         return switch held {
         case .value: Record(key: "k", version: version, value: value)

@@ -38,7 +38,7 @@ private final class Owner {
     }
 
     /// Merges `record` as a copy from an owner with the given purge horizon.
-    func mergeCopy(_ record: Record, from horizon: PurgeHorizon) -> CopyMergeResult? {
+    func mergeCopy(_ record: Record, from horizon: PurgeHorizon) -> RepairMergeResult? {
         record.encoded().withUnsafeBytes { bytes in
             test.node.withReplica {
                 $0.mergeCopies(

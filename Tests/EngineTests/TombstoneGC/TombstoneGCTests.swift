@@ -90,7 +90,7 @@ struct TombstoneGCTests {
     @Test("a retry below a purged tombstone fails with an indefinite conflict (T2, W4)")
     func lateWrite() throws {
         let client = TestRedisClient(test)
-        let version = Version(clock: HybridClock(TestNode.start), origin: 77)
+        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 77)
         #expect(try client.value("SET k v") == .simple("OK"))
         #expect(try client.value("DEL k") == .integer(1))
         test.advance(.seconds(320))

@@ -5,7 +5,7 @@ import GrepvineTransport
 enum MessageCorpus {
     static let id = NodeID(high: 0x0123_4567_89ab_cdef, low: .max)
     static let version = Version(
-        clock: HybridClock(rawValue: 0x018f_0000_0000_0001), origin: 0xfeed_beef_0000_0001)
+        clock: HybridTimestamp(rawValue: 0x018f_0000_0000_0001), origin: 0xfeed_beef_0000_0001)
 
     static let hellos = [
         HandshakeHello(role: .client, cluster: "", name: "tool"),
@@ -29,7 +29,7 @@ enum MessageCorpus {
 
     static let requests: [Request] = [
         .get("k", nil), .get(Key([0, 255]), .one), .get("k", .quorum),
-        .get("k", .all, atLeast: Version(clock: HybridClock(rawValue: 9), origin: 8)),
+        .get("k", .all, atLeast: Version(clock: HybridTimestamp(rawValue: 9), origin: 8)),
         .set("k", value: [], .bytes, .never, nil),
         .set("k", value: Array("text".utf8), .text, .keep, .quorum),
         .set(

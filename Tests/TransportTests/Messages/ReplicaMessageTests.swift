@@ -16,7 +16,7 @@ struct ReplicaMessageTests {
     ]
 
     static func version(_ clock: UInt64) -> Version {
-        Version(clock: HybridClock(rawValue: clock), origin: clock ^ 99)
+        Version(clock: HybridTimestamp(rawValue: clock), origin: clock ^ 99)
     }
 
     private func decoded(_ bytes: [UInt8]) -> Record? {
@@ -111,8 +111,8 @@ struct ReplicaMessageTests {
         "every write reply round-trips",
         arguments: [
             .accepted, .superseded(version(9)),
-            .belowHorizon(HybridClock(rawValue: 4), wasNeverHeld: true),
-            .belowHorizon(HybridClock(rawValue: 4), wasNeverHeld: false),
+            .belowHorizon(HybridTimestamp(rawValue: 4), wasNeverHeld: true),
+            .belowHorizon(HybridTimestamp(rawValue: 4), wasNeverHeld: false),
             .supersededMayHaveHeld(version(9)),
             .notOwner(epoch: 8), .overloaded, .refused(.badRequest), .refused(.tooLarge),
             .refused(.clockSkew), .acceptedWhileRecovering,
@@ -165,7 +165,7 @@ struct ReplicaMessageTests {
         let now = WallTime(milliseconds: 5)
         var replies: [ReplicaReadReply?] = [
             nil, .absent(), .absent(isRecovering: true),
-            .evicted(upTo: HybridClock(rawValue: 1 << 60)),
+            .evicted(upTo: HybridTimestamp(rawValue: 1 << 60)),
         ]
         for record in Self.records {
             replies.append(ReplicaReadReply(record, at: now, withValue: false))

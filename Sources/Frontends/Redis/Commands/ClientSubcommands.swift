@@ -5,7 +5,8 @@ import GrepvineTransport
 /// The subcommands of CLIENT.
 enum ClientSubcommands {
     static func run(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         switch (subcommand, arguments.count) {
@@ -112,7 +113,7 @@ enum ClientSubcommands {
     }
 
     private static func setReplyMode(
-        _ client: ClientHandle, _ mode: String, _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ mode: String, _ output: inout IOBuffer
     ) {
         switch mode {
         case "OFF": client.replySuppression = .allCommands
@@ -127,7 +128,7 @@ enum ClientSubcommands {
     }
 
     private static func trackingInfo(
-        _ client: ClientHandle, _ node: borrowing Node, _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ node: borrowing Node, _ output: inout IOBuffer
     ) {
         let target = node.pubSub.subscriptions.trackingClients[client.id]
         client.reply(&output) {
@@ -145,7 +146,7 @@ enum ClientSubcommands {
     /// Implements CLIENT TRACKING. Options that select keys or prefixes are ignored, because every
     /// invalidation message covers all keys.
     private static func setTracking(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         _ output: inout IOBuffer
     ) {
         let options = arguments.map { String(argument: $0).uppercased() }
@@ -170,7 +171,7 @@ enum ClientSubcommands {
     }
 
     private static func setInfo(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
     ) {
         let attribute = String(argument: arguments[2])
         let value = String(argument: arguments[3])
@@ -190,7 +191,9 @@ enum ClientSubcommands {
 
     /// Implements CLIENT LIST and CLIENT INFO through an effect, because only the runtime knows the
     /// other connections.
-    private static func list(_ client: ClientHandle, _ filter: ClientFilter, _ node: inout Node) {
+    private static func list(
+        _ client: RedisCommandContext, _ filter: ClientFilter, _ node: inout Node
+    ) {
         let number = client.reserveReply(.clientList)
         node.context.effects.append(.listClients(filter, number))
     }
@@ -198,7 +201,7 @@ enum ClientSubcommands {
     /// Implements CLIENT KILL. The `ip:port` form replies OK; the filter form replies with the
     /// number of clients closed.
     private static func kill(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: inout Node,
         _ output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {

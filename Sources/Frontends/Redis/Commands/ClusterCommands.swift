@@ -63,7 +63,7 @@ enum ClusterCommands {
     }
 
     private static func cluster(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: borrowing Node,
         output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
@@ -153,7 +153,7 @@ enum ClusterCommands {
     }
 
     private static func append(
-        _ client: ClientHandle, slotsOf view: RedisClusterView, _ members: [Member],
+        _ client: RedisCommandContext, slotsOf view: RedisClusterView, _ members: [Member],
         _ output: inout IOBuffer
     ) {
         let served = view.ranges.filter { $0.master != nil }
@@ -173,7 +173,7 @@ enum ClusterCommands {
 
     /// Writes the reply to CLUSTER SHARDS, with one shard per reachable member.
     private static func append(
-        _ client: ClientHandle, shardsOf view: RedisClusterView, _ members: [Member],
+        _ client: RedisCommandContext, shardsOf view: RedisClusterView, _ members: [Member],
         _ output: inout IOBuffer
     ) {
         let reachable = members.indices.filter { view.endpoints[$0].availability != .unavailable }

@@ -5,7 +5,9 @@ import GrepvineTransport
 
 /// The subcommands of COMMAND, which describe the command table.
 enum CommandSubcommands {
-    static func run(_ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer) {
+    static func run(
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
+    ) {
         let subcommand = arguments.count > 1 ? String(argument: arguments[1]).uppercased() : ""
         let named = arguments.dropFirst(2).map { RESPCommandSpec.named($0) }
         switch subcommand {
@@ -51,7 +53,7 @@ enum CommandSubcommands {
     }
 
     private static func append(
-        _ client: ClientHandle, _ specs: [RESPCommandSpec?], _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ specs: [RESPCommandSpec?], _ output: inout IOBuffer
     ) {
         output.appendArrayHeader(specs.count)
         for spec in specs {
@@ -77,7 +79,7 @@ enum CommandSubcommands {
 
     /// Appends a command's first key, last key and step as a key specification of Redis 7.
     private static func append(
-        _ client: ClientHandle, keysOf spec: RESPCommandSpec, _ output: inout IOBuffer
+        _ client: RedisCommandContext, keysOf spec: RESPCommandSpec, _ output: inout IOBuffer
     ) {
         guard spec.keys.first > 0 else { return output.appendArrayHeader(0) }
         output.appendArrayHeader(1)
@@ -108,7 +110,7 @@ enum CommandSubcommands {
     }
 
     private static func list(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
     ) {
         var specs = RESPCommandSpec.table
         if arguments.count > 2 {
@@ -136,7 +138,7 @@ enum CommandSubcommands {
 
     /// Implements `COMMAND GETKEYS command [argument …]`.
     private static func keys(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
     ) {
         let argv = arguments.dropFirst(2)
         guard let name = argv.first, let spec = RESPCommandSpec.named(name),
@@ -158,7 +160,8 @@ enum CommandSubcommands {
     }
 
     private static func append(
-        _ client: ClientHandle, documentation specs: [RESPCommandSpec], _ output: inout IOBuffer
+        _ client: RedisCommandContext, documentation specs: [RESPCommandSpec],
+        _ output: inout IOBuffer
     ) {
         output.appendMapHeader(specs.count, client.state.version)
         for spec in specs {

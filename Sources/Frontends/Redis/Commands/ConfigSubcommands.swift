@@ -12,7 +12,7 @@ enum ConfigSubcommands {
 
     private static let keyspaceEventsSetting = "notify-keyspace-events"
 
-    private static func settings(_ client: ClientHandle, _ node: borrowing Node) -> [(
+    private static func settings(_ client: RedisCommandContext, _ node: borrowing Node) -> [(
         name: String, value: String
     )] {
         [
@@ -34,7 +34,8 @@ enum ConfigSubcommands {
     }
 
     static func run(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         switch (subcommand, arguments.count) {
@@ -77,7 +78,7 @@ enum ConfigSubcommands {
 
     /// Implements CONFIG SET. If any parameter is rejected, none is changed.
     private static func set(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: inout Node,
         _ output: inout IOBuffer
     ) {
         var updated = client.commandStats.settings

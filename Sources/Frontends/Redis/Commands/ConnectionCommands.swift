@@ -61,7 +61,7 @@ enum ConnectionCommands {
     /// Implements AUTH. As in Redis without a configured password, the default user accepts any
     /// password.
     private static func auth(
-        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         let isDefault = arguments.count == 3 && String(argument: arguments[1]) == "default"
         client.reply(&output) {
@@ -75,7 +75,9 @@ enum ConnectionCommands {
         }
     }
 
-    private static func reset(_ client: ClientHandle, node: inout Node, output: inout IOBuffer) {
+    private static func reset(
+        _ client: RedisCommandContext, node: inout Node, output: inout IOBuffer
+    ) {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
         client.commandStats.monitor(client.id, isOn: false)
@@ -84,7 +86,7 @@ enum ConnectionCommands {
     }
 
     private static func ping(
-        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         if client.state.isSubscribed, client.state.version == .two, arguments.count < 3 {
             return client.reply(&output) {
@@ -103,7 +105,7 @@ enum ConnectionCommands {
     }
 
     private static func hello(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
         output: inout IOBuffer
     ) {
         var chosen = client.state.version
@@ -151,7 +153,7 @@ enum ConnectionCommands {
     }
 
     private static func appendHelloReply(
-        _ client: ClientHandle, isCluster: Bool, _ output: inout IOBuffer
+        _ client: RedisCommandContext, isCluster: Bool, _ output: inout IOBuffer
     ) {
         output.appendMapHeader(7, client.state.version)
         let fields = [("server", "redis"), ("version", ServerVersion.redisVersion)]
@@ -172,7 +174,7 @@ enum ConnectionCommands {
     }
 
     private static func select(
-        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         guard let number = Int(String(argument: arguments[1])) else {
             return client.reply(&output) {
@@ -189,7 +191,7 @@ enum ConnectionCommands {
     /// Implements `CONSISTENCY [[READ|WRITE] level]`. Without arguments it returns the current
     /// levels.
     private static func consistency(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
         output: inout IOBuffer
     ) {
         if arguments.count == 1 {

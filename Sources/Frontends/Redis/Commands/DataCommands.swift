@@ -28,7 +28,8 @@ enum DataCommands {
 
     /// Submits one read for each key argument of the command.
     static func read(
-        _ client: ClientHandle, _ format: ReplyFormat, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ format: ReplyFormat, _ arguments: RESPArguments,
+        node: inout Node,
         output: borrowing IOBuffer
     ) {
         client.submit(
@@ -48,7 +49,7 @@ enum DataCommands {
     /// separately stored chunks, runs as an atomic command (with Paxos). Any other read fetches the
     /// value and evaluates the command locally.
     static func execute(
-        _ client: ClientHandle, _ arguments: RESPArguments, isWrite: Bool, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, isWrite: Bool, node: inout Node,
         output: borrowing IOBuffer
     ) {
         var argv = [Array(arguments[0]).map { (65...90).contains($0) ? $0 | 0x20 : $0 }]
@@ -71,7 +72,7 @@ enum DataCommands {
 
     /// Runs a multi-key or blocking command as a transaction.
     private static func runMultiKey(
-        _ client: ClientHandle, _ command: MultiKeyCommand, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, _ command: MultiKeyCommand, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         let argv = arguments.map { Array($0) }

@@ -42,7 +42,7 @@ enum GenericCommands {
     ]
 
     private static func delete(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         client.submit(
@@ -54,7 +54,7 @@ enum GenericCommands {
     /// Implements EXPIRE and its variants. At consistency level ONE the expiry is an ordinary
     /// write; at other levels it is an atomic command.
     private static func expire(
-        _ client: ClientHandle, _ format: ExpiryFormat, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, _ format: ExpiryFormat, _ arguments: RESPArguments,
         node: inout Node,
         output: inout IOBuffer
     ) {
@@ -78,7 +78,7 @@ enum GenericCommands {
     }
 
     private static func persist(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         guard client.state.writeLevel == .one else {

@@ -15,10 +15,11 @@ enum GrepCommands {
     ]
 
     private static func grep(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         do throws(GrepOptionError) {
-            let grep = try ParsedGrepRequest(command: arguments)
+            let grep = try GrepRequestBuilder(command: arguments)
             let buffer = GrepReplyBuffer(grep.query, started: node.now.instant)
             let request = client.reserveReply(.grep(buffer))
             node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
@@ -93,7 +94,7 @@ enum GrepCommands {
     }
 }
 
-extension ParsedGrepRequest {
+extension GrepRequestBuilder {
     private static let equals = UInt8(ascii: "=")
 
     /// Parses `GREP pattern [option …]`. Option names are case-insensitive.

@@ -39,7 +39,7 @@ enum KeyspaceCommands {
 
     /// Implements DBSIZE.
     private static func countKeys(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         let filter = KeyFilter(database: client.state.database)
@@ -50,7 +50,7 @@ enum KeyspaceCommands {
 
     /// Implements KEYS.
     private static func listKeys(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         let filter = KeyFilter(pattern: Array(arguments[1]), database: client.state.database)
@@ -62,7 +62,7 @@ enum KeyspaceCommands {
 
     /// Implements RANDOMKEY.
     private static func randomKey(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         var keyScan = KeyScan(
@@ -77,7 +77,8 @@ enum KeyspaceCommands {
     }
 
     private static func scan(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         do throws(RESPArgumentError) {
             var options = try ScanOptions.parse(arguments)
@@ -95,7 +96,8 @@ enum KeyspaceCommands {
     }
 
     private static func start(
-        _ client: ClientHandle, _ keyScan: KeyScan, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, _ keyScan: KeyScan, _ arguments: RESPArguments,
+        node: inout Node,
         output: borrowing IOBuffer
     ) {
         client.submit(
@@ -107,7 +109,7 @@ enum KeyspaceCommands {
     /// Implements FLUSHALL and FLUSHDB. The ASYNC and SYNC options are accepted and make no
     /// difference.
     private static func flush(
-        _ client: ClientHandle, onlyDatabase: Bool = false, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, onlyDatabase: Bool = false, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         guard

@@ -52,7 +52,7 @@ enum PubSubCommands {
 
     /// Implements SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE.
     private static func subscribe(
-        _ client: ClientHandle, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, to kind: Subscriptions.Kind, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         for name in arguments.dropFirst() {
@@ -68,7 +68,7 @@ enum PubSubCommands {
 
     /// Implements UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE.
     private static func unsubscribe(
-        _ client: ClientHandle, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, from kind: Subscriptions.Kind, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         let names =
@@ -85,7 +85,8 @@ enum PubSubCommands {
 
     /// Implements PUBLISH and SPUBLISH.
     private static func publish(
-        _ client: ClientHandle, toShard: Bool = false, _ arguments: RESPArguments, node: inout Node,
+        _ client: RedisCommandContext, toShard: Bool = false, _ arguments: RESPArguments,
+        node: inout Node,
         output: inout IOBuffer
     ) {
         guard arguments[1].count <= TransactionContext.maxChannelLength else {
@@ -102,7 +103,7 @@ enum PubSubCommands {
     }
 
     private static func confirm(
-        _ client: ClientHandle, _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?,
+        _ client: RedisCommandContext, _ kind: Subscriptions.Kind, _ verb: String, _ name: [UInt8]?,
         _ node: borrowing Node, _ output: inout IOBuffer
     ) {
         let count = node.pubSub.subscriptions.count(of: client.id, inGroupOf: kind)
@@ -117,7 +118,8 @@ enum PubSubCommands {
 
     /// Implements the PUBSUB subcommands, which report on the subscribers of all nodes.
     private static func pubsub(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         let names = arguments.dropFirst(2).map { Array($0) }

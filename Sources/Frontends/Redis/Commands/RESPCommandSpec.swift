@@ -8,7 +8,7 @@ import GrepvineTransport
 struct RESPCommandSpec: Sendable {
     /// Executes a command, given the client, the arguments, the node and the output buffer.
     typealias Handler =
-        @Sendable (ClientHandle, RESPArguments, inout Node, inout IOBuffer) -> Void
+        @Sendable (RedisCommandContext, RESPArguments, inout Node, inout IOBuffer) -> Void
 
     /// Flags that change how a command is dispatched.
     struct Traits: OptionSet {

@@ -37,7 +37,7 @@ enum ScriptingCommands {
     /// Implements `EVAL script numkeys [key …] [argument …]`. With `byHash`, the first argument is
     /// the script's SHA1 digest.
     private static func evaluate(
-        _ client: ClientHandle, byHash: Bool = false, readOnly: Bool = false,
+        _ client: RedisCommandContext, byHash: Bool = false, readOnly: Bool = false,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard node.configuration.scriptEngine != nil else {
@@ -98,7 +98,7 @@ enum ScriptingCommands {
     }
 
     private static func function(
-        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         client.reply(&output) {
@@ -113,7 +113,8 @@ enum ScriptingCommands {
     }
 
     private static func script(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         switch (subcommand, arguments.count) {

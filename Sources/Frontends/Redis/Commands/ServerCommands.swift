@@ -70,7 +70,7 @@ enum ServerCommands {
     ]
 
     private static func info(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
         output: inout IOBuffer
     ) {
         let sections = arguments.dropFirst().map { String(argument: $0).lowercased() }
@@ -78,8 +78,9 @@ enum ServerCommands {
         client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
     }
 
-    private static func time(_ client: ClientHandle, _ node: borrowing Node, output: inout IOBuffer)
-    {
+    private static func time(
+        _ client: RedisCommandContext, _ node: borrowing Node, output: inout IOBuffer
+    ) {
         let milliseconds = node.now.wall.milliseconds
         client.reply(&output) {
             $0.appendArrayHeader(2)
@@ -90,15 +91,16 @@ enum ServerCommands {
 
     /// Implements WAIT without blocking: an acknowledged write is already on as many replicas as
     /// its consistency level requires.
-    private static func wait(_ client: ClientHandle, _ node: borrowing Node, output: inout IOBuffer)
-    {
+    private static func wait(
+        _ client: RedisCommandContext, _ node: borrowing Node, output: inout IOBuffer
+    ) {
         let owners = node.context.topology?.owners(of: Partition(number: 0)).count ?? 1
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         client.reply(&output) { $0.appendInteger(max(0, level.repliesNeeded(of: owners) - 1)) }
     }
 
     private static func module(
-        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         guard subcommand == "LIST" else {
@@ -108,7 +110,8 @@ enum ServerCommands {
     }
 
     private static func slowlog(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         switch (subcommand, arguments.count) {
@@ -158,7 +161,8 @@ enum ServerCommands {
     }
 
     private static func latency(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         let spikes = client.commandStats.spikes
@@ -209,7 +213,7 @@ enum ServerCommands {
     }
 
     private static func histogram(
-        _ client: ClientHandle, _ arguments: RESPArguments, _ node: borrowing Node,
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ node: borrowing Node,
         _ output: inout IOBuffer
     ) {
         let names = Set(arguments.dropFirst(2).map { String(argument: $0).lowercased() })
@@ -239,7 +243,7 @@ enum ServerCommands {
     /// Implements ACL. There is no access control: every client is the default user and has all
     /// permissions.
     private static func acl(
-        _ client: ClientHandle, _ arguments: RESPArguments, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
         let subcommand = String(argument: arguments[1]).uppercased()
         switch (subcommand, arguments.count) {

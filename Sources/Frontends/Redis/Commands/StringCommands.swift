@@ -32,7 +32,8 @@ enum StringCommands {
     ]
 
     private static func set(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         guard !SetOptions.needsAtomicCommand(arguments) else {
             return DataCommands.execute(
@@ -50,7 +51,7 @@ enum StringCommands {
 
     /// Implements SETEX and PSETEX.
     private static func set(
-        _ client: ClientHandle, expiring format: ExpiryFormat, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, expiring format: ExpiryFormat, _ arguments: RESPArguments,
         node: inout Node, output: inout IOBuffer
     ) {
         let now = node.now.wall
@@ -71,7 +72,8 @@ enum StringCommands {
 
     /// Implements MSET.
     private static func setPairs(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         guard arguments.count % 2 == 1 else {
             return client.reply(&output) {

@@ -37,7 +37,7 @@ enum TransactionCommands {
     /// Validates a command received after MULTI and queues it. A rejected command makes the next
     /// EXEC fail.
     static func enqueue(
-        _ client: ClientHandle, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
+        _ client: RedisCommandContext, _ spec: RESPCommandSpec?, _ arguments: RESPArguments,
         unknown: @autoclosure () -> String, node: borrowing Node, output: inout IOBuffer
     ) {
         guard let spec else { return rejectAndAbort(client, unknown(), &output) }
@@ -66,13 +66,13 @@ enum TransactionCommands {
     }
 
     private static func rejectAndAbort(
-        _ client: ClientHandle, _ text: String, _ output: inout IOBuffer
+        _ client: RedisCommandContext, _ text: String, _ output: inout IOBuffer
     ) {
         client.state.multiState?.isAborted = true
         client.reply(&output) { $0.appendError(text) }
     }
 
-    private static func multi(_ client: ClientHandle, output: inout IOBuffer) {
+    private static func multi(_ client: RedisCommandContext, output: inout IOBuffer) {
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR MULTI calls can not be nested", &output)
         }
@@ -80,7 +80,7 @@ enum TransactionCommands {
         client.reply(&output) { $0.appendOK() }
     }
 
-    private static func discard(_ client: ClientHandle, output: inout IOBuffer) {
+    private static func discard(_ client: RedisCommandContext, output: inout IOBuffer) {
         guard client.state.multiState != nil else {
             return client.reply(&output) { $0.appendError("ERR DISCARD without MULTI") }
         }
@@ -89,7 +89,8 @@ enum TransactionCommands {
     }
 
     private static func exec(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         guard let multiState = client.state.multiState else {
             return client.reply(&output) { $0.appendError("ERR EXEC without MULTI") }
@@ -100,7 +101,8 @@ enum TransactionCommands {
     }
 
     private static func watch(
-        _ client: ClientHandle, _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        output: inout IOBuffer
     ) {
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR WATCH inside MULTI is not allowed", &output)
@@ -117,7 +119,7 @@ enum TransactionCommands {
     /// Runs the queued commands. They are atomic if they use one key or one slot, or if the client
     /// used WATCH. Otherwise they run one by one, and other clients can see intermediate states.
     private static func execute(
-        _ client: ClientHandle, _ multiState: MultiState, _ watched: WatchState?,
+        _ client: RedisCommandContext, _ multiState: MultiState, _ watched: WatchState?,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
         guard !multiState.isAborted else {

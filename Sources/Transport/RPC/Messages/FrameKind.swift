@@ -26,8 +26,8 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     /// the result.
     package static let read = FrameKind(rawValue: 34)
     package static let readReply = FrameKind(rawValue: 35)
-    /// A batch of writes (see `ClientBatch`). The reply lists the request IDs that the replica
-    /// accepted.
+    /// A batch of writes (see `ClientRequestBatcher`). The reply lists the request IDs that the
+    /// replica accepted.
     package static let writeBatch = FrameKind(rawValue: 78)
     package static let writeBatchReply = FrameKind(rawValue: 79)
     /// A batch of keys whose versions are requested. The reply carries the versions.

@@ -102,7 +102,7 @@ extension MsgpackReader {
 
     package mutating func readVersion() throws(MsgpackError) -> Version {
         let (clock, origin) = try readPair()
-        return Version(clock: HybridClock(rawValue: clock), origin: origin)
+        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 
     package mutating func readOptionalVersion() throws(MsgpackError) -> Version? {

@@ -107,7 +107,7 @@ package struct WriteReplyMessage {
         case 1: reply = .superseded(body.version(at: 8))
         case 2:
             reply = .belowHorizon(
-                HybridClock(rawValue: body.word(at: 8)), wasNeverHeld: body.word(at: 16) == 0)
+                HybridTimestamp(rawValue: body.word(at: 8)), wasNeverHeld: body.word(at: 16) == 0)
         case 3: reply = .notOwner(epoch: body.word(at: 8))
         case 4: reply = .overloaded
         case 5: reply = .refused(Self.reason(body.word(at: 8)))
@@ -154,7 +154,7 @@ package enum ReadMessage {
 ///
 /// The replica sends a read reply, or an empty rejection frame, after which the proposer retries
 /// later or with a higher ballot.
-package struct PromiseMessage: Hashable, Sendable {
+package struct PaxosPrepareMessage: Hashable, Sendable {
     package var ballot: Version
     package var wantsValue = false
     /// The multi-key transaction that reserves the key through this Paxos promise, if any. Other
@@ -187,12 +187,12 @@ package struct PromiseMessage: Hashable, Sendable {
 
     package static func decode(
         _ body: UnsafeRawBufferPointer
-    ) -> (PromiseMessage, key: UnsafeRawBufferPointer)? {
+    ) -> (PaxosPrepareMessage, key: UnsafeRawBufferPointer)? {
         guard body.count > headerSize, body.word(at: 0) < 4 else { return nil }
         let flags = body.word(at: 0)
         let header = flags & 2 == 0 ? headerSize : 2 * headerSize
         guard body.count > header, body.count <= header + Key.maxLength else { return nil }
-        var message = PromiseMessage(body.version(at: 8), wantsValue: flags & 1 != 0)
+        var message = PaxosPrepareMessage(body.version(at: 8), wantsValue: flags & 1 != 0)
         if flags & 2 != 0 {
             message.transaction = CommitRecord.ID(
                 packed: body.word(at: 24), ballot: body.version(at: 32))
@@ -339,6 +339,6 @@ extension UnsafeRawBufferPointer {
 
     package func version(at offset: Int) -> Version {
         Version(
-            clock: HybridClock(rawValue: word(at: offset)), origin: word(at: offset + 8))
+            clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
     }
 }

@@ -41,7 +41,7 @@ struct FileGrep {
 
     mutating func run(_ selection: FileSelection) throws -> ExitCode {
         let start = CurrentProcess.monotonicNanoseconds
-        let content = FileContent()
+        let content = FileContentLoader()
         var walk = FileWalk(selection, globs: try KeyGlobs(request.query.filter.globs))
         var reported = 0
         while !isDone, let entry = walk.next() {
@@ -76,7 +76,7 @@ struct FileGrep {
         return request.isQuiet && printer.statistics.documents > 0
     }
 
-    private mutating func search(_ entry: FileWalk.Entry, _ content: FileContent) throws {
+    private mutating func search(_ entry: FileWalk.Entry, _ content: FileContentLoader) throws {
         let modifiedAt = WallTime(
             milliseconds: Int64(entry.fileInfo.st_mtim.tv_sec) * 1000
                 + Int64(entry.fileInfo.st_mtim.tv_nsec) / 1_000_000)
@@ -107,7 +107,7 @@ struct FileGrep {
         var matcher = entry.isExplicit ? explicitFileMatcher : discoveredFileMatcher
         matcher.search(
             bytes.bytes, key: Key(entry.path), version: .zero,
-            onProgress: { FileContent.releasePages(bytes, upTo: $0) },
+            onProgress: { FileContentLoader.releasePages(bytes, upTo: $0) },
             onBatch: { partialHit, isLast in
                 print(partialHit, of: entry, isLast: isLast)
                 return !console.output.isClosed

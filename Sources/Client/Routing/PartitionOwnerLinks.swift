@@ -1,0 +1,55 @@
+import GrepvineDistCore
+
+/// The links and IDs of a partition's owners, in the order in which a fan-out contacts them.
+struct OwnerContactOrder {
+    let links: [NodeLink]
+    let ids: [NodeID]
+
+    init(_ links: [NodeLink]) { (self.links, ids) = (links, links.map(\.member)) }
+}
+
+/// The links to a partition's owners, computed once per topology.
+final class PartitionOwnerLinks {
+    /// The owners in the topology's order of preference.
+    let preferred: OwnerContactOrder
+    /// Whether the client can count these owners' replies itself. False if there are too many, or
+    /// if two share a link because one has moved to the address that the topology lists for the
+    /// other.
+    let supportsFanOut: Bool
+    /// The owners sorted by member index, in every rotation, so that reads can start at any of
+    /// them.
+    private let rotations: [OwnerContactOrder]
+
+    init(_ indexes: ArraySlice<UInt16>, among members: [NodeLink]) {
+        preferred = OwnerContactOrder(indexes.map { members[Int($0)] })
+        let sorted = indexes.sorted().map { members[Int($0)] }
+        supportsFanOut =
+            (1...FanOutRequest.maxOwners).contains(indexes.count)
+            && Set(preferred.ids).count == indexes.count
+        rotations = sorted.indices.map { OwnerContactOrder(Array(sorted[$0...] + sorted[..<$0])) }
+    }
+
+    /// Returns the order in which the read with this ID contacts the owners. It is the same for all
+    /// partitions with these owners and rotates every 256 requests, so concurrent reads share batch
+    /// frames while the load is still spread over all owners.
+    func order(for id: UInt64) -> OwnerContactOrder { rotations[Int(id / 256) % rotations.count] }
+}
+
+/// A lazily filled cache of the owner group of each partition.
+struct PartitionOwnerLinksCache {
+    private var byPartition = [PartitionOwnerLinks?](repeating: nil, count: Partition.count)
+    /// Partitions with the same owners share one group, which improves CPU cache locality.
+    private var byOwners: [ArraySlice<UInt16>: PartitionOwnerLinks] = [:]
+
+    subscript(partition: Partition) -> PartitionOwnerLinks? { byPartition[Int(partition.number)] }
+
+    mutating func make(_ partition: Partition, _ topology: Topology, _ members: [NodeLink])
+        -> PartitionOwnerLinks
+    {
+        let indexes = topology.ownerIndexes(of: partition)
+        let group = byOwners[indexes] ?? PartitionOwnerLinks(indexes, among: members)
+        byOwners[indexes] = group
+        byPartition[Int(partition.number)] = group
+        return group
+    }
+}

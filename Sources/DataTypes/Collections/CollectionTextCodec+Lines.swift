@@ -1,0 +1,153 @@
+import GrepvineDistCore
+
+/// Searches in a collection's text without decoding it. Each element is exactly one line, because
+/// line feeds in the data are escaped.
+extension CollectionTextCodec {
+    private static let feeds: UInt64 = 0x0a0a_0a0a_0a0a_0a0a
+    private static let low: UInt64 = 0x7f7f_7f7f_7f7f_7f7f
+
+    /// Reads eight bytes at `offset` and returns a mask with the top bit set in each byte that is a
+    /// line feed.
+    @inline(__always)
+    private static func lineFeedMask(_ text: RawSpan, _ offset: Int) -> UInt64 {
+        let word = UInt64(littleEndian: text.loadUInt64(offset)) ^ feeds
+        return ~(((word & low) + low) | word | low)
+    }
+
+    /// Returns the number of elements.
+    static func count(_ lines: [UInt8]) -> Int {
+        let text = unsafe lines.span.bytes
+        var (count, index) = (0, 0)
+        while index + batchSize <= text.byteCount {
+            count += feeds(in: text, from: index)
+            index += batchSize
+        }
+        while index < text.byteCount {
+            count += text[index] == lineFeed ? 1 : 0
+            index += 1
+        }
+        return count
+    }
+
+    /// The number of bytes per SIMD batch when counting line feeds. Each 8-bit lane can count to
+    /// 255.
+    private static let batchSize = 16 * 255
+
+    private static func feeds(in text: RawSpan, from start: Int) -> Int {
+        let feed = SIMD16<UInt8>(repeating: lineFeed)
+        let one = SIMD16<UInt8>(repeating: 1)
+        var sums = SIMD16<UInt8>.zero
+        for index in stride(from: start, to: start + batchSize, by: 16) {
+            sums &+= SIMD16<UInt8>.zero.replacing(with: one, where: text.loadSIMD16(index) .== feed)
+        }
+        return Int(SIMD16<UInt16>(truncatingIfNeeded: sums).wrappedSum())
+    }
+
+    /// Returns the offset of the next line feed, or the end of the text if there is none.
+    private static func feed(in text: RawSpan, from start: Int) -> Int {
+        var index = start
+        while index + 8 <= text.byteCount {
+            let found = lineFeedMask(text, index)
+            if found != 0 { return index + found.trailingZeroBitCount / 8 }
+            index += 8
+        }
+        while index < text.byteCount, text[index] != lineFeed { index += 1 }
+        return index
+    }
+
+    /// Returns the offset just past the first `count` lines from `start`.
+    static func end(ofFirst count: Int, in lines: [UInt8], from start: Int = 0) -> Int {
+        let text = unsafe lines.span.bytes
+        var (end, remaining) = (start, count)
+        while remaining > 0, end + batchSize <= text.byteCount {
+            let feeds = feeds(in: text, from: end)
+            guard feeds < remaining else { break }
+            remaining -= feeds
+            end += batchSize
+        }
+        while remaining > 0, end < text.byteCount {
+            if text[end] == lineFeed { remaining -= 1 }
+            end += 1
+        }
+        return end
+    }
+
+    /// Returns the offset at which the last `count` lines begin.
+    static func start(ofLast count: Int, in lines: [UInt8]) -> Int {
+        var (start, remaining) = (lines.count, count)
+        while remaining > 0, start > 0 {
+            start -= 1
+            while start > 0, lines[start - 1] != lineFeed { start -= 1 }
+            remaining -= 1
+        }
+        return start
+    }
+
+    /// Returns the byte range of the elements with the given indexes.
+    static func lines(at positions: Range<Int>, in lines: [UInt8]) -> Range<Int> {
+        let start = end(ofFirst: positions.lowerBound, in: lines)
+        return start..<end(ofFirst: positions.count, in: lines, from: start)
+    }
+
+    /// Returns the offset of the first line for which `isBefore` is false, by binary search. The
+    /// lines must be sorted.
+    static func firstLine(
+        in lines: [UInt8], from start: Int = 0, skipping isBefore: (ArraySlice<UInt8>) -> Bool
+    ) -> Int {
+        var (low, high) = (start, lines.count)
+        while low < high {
+            var start = (low + high) / 2
+            while start > low, lines[start - 1] != lineFeed { start -= 1 }
+            let end = feed(in: unsafe lines.span.bytes, from: start)
+            if isBefore(lines[start..<end]) { low = end + 1 } else { high = start }
+        }
+        return min(low, lines.count)
+    }
+
+    static func element(_ line: ArraySlice<UInt8>) -> CollectionElement {
+        decode(Array(line)).first ?? CollectionElement([])
+    }
+
+    /// Returns the byte range of the named element's line, including its line feed, or nil if there
+    /// is no such element.
+    static func line(of name: [UInt8], in lines: [UInt8]) -> Range<Int>? {
+        var escaped: [UInt8] = []
+        append(name, to: &escaped)
+        let text = unsafe lines.span.bytes
+
+        func line(at start: Int) -> Range<Int>? {
+            let end = start + escaped.count
+            guard end < text.byteCount, text[end] == tab || text[end] == lineFeed,
+                lines[start..<end].elementsEqual(escaped)
+            else { return nil }
+            return start..<min(feed(in: text, from: end) + 1, text.byteCount)
+        }
+
+        if let first = line(at: 0) { return first }
+        // Comparing three bytes rules out most offsets: the line feed before the name, the name's
+        // last byte, and the separator after it.
+        let feeds = SIMD16<UInt8>(repeating: lineFeed)
+        let tabs = SIMD16<UInt8>(repeating: tab)
+        let last = SIMD16<UInt8>(repeating: escaped.last ?? lineFeed)
+        var index = 0
+        while index + escaped.count + 17 <= text.byteCount {
+            let following = text.loadSIMD16(index + escaped.count + 1)
+            let found =
+                (text.loadSIMD16(index) .== feeds)
+                .& (text.loadSIMD16(index + escaped.count) .== last)
+                .& ((following .== tabs) .| (following .== feeds))
+            let halves = unsafe unsafeBitCast(found, to: SIMD2<UInt64>.self)
+            if halves.x | halves.y != 0 {
+                for lane in 0..<16 where found[lane] {
+                    if let line = line(at: index + lane + 1) { return line }
+                }
+            }
+            index += 16
+        }
+        while index < text.byteCount {
+            if text[index] == lineFeed, let line = line(at: index + 1) { return line }
+            index += 1
+        }
+        return nil
+    }
+}

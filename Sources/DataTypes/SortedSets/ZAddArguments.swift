@@ -1,0 +1,73 @@
+import GrepvineDistCore
+
+/// A parsed `ZADD key [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER…` or `ZINCRBY key INCREMENT
+/// MEMBER` command.
+struct ZAddArguments {
+    private var options: Set<String> = []
+    private let isIncrement: Bool
+    private(set) var pairs: [ScoredMember] = []
+
+    /// The running totals from which the reply is built.
+    struct Tally {
+        var added = 0
+        var changed = 0
+        /// The score that was assigned last.
+        var lastScore: Double?
+    }
+
+    init(_ arguments: [[UInt8]]) throws(CommandFailure) {
+        let parser = CommandArguments(arguments)
+        let isZincrby = parser.name == "zincrby"
+        var index = 1
+        while !isZincrby, index < arguments.count {
+            let option = try parser.option(index)
+            guard ["NX", "XX", "GT", "LT", "CH", "INCR"].contains(option) else { break }
+            options.insert(option)
+            index += 1
+        }
+        isIncrement = isZincrby || options.contains("INCR")
+        guard index < arguments.count, (arguments.count - index) % 2 == 0 else { throw .syntax }
+        if options.isSuperset(of: ["NX", "XX"]) {
+            throw CommandFailure(
+                text: "ERR XX and NX options at the same time are not compatible")
+        }
+        if options.intersection(["NX", "GT", "LT"]).count > 1 {
+            throw CommandFailure(
+                text: "ERR GT, LT, and/or NX options at the same time are not compatible")
+        }
+        if options.contains("INCR"), arguments.count - index != 2 {
+            throw CommandFailure(
+                text: "ERR INCR option supports a single increment-element pair")
+        }
+        for index in stride(from: index, to: arguments.count, by: 2) {
+            let score = try AtomicCommand.score(arguments[index])
+            pairs.append(ScoredMember(member: arguments[index + 1], score: score))
+        }
+    }
+
+    /// Returns a member's new score, or nil if NX, XX, GT or LT prevents the update.
+    ///
+    /// - Parameter old: The current score, or nil if the member does not exist.
+    func score(
+        of pair: ScoredMember, after old: Double?, _ tally: inout Tally
+    ) throws(CommandFailure) -> (score: Double?, Void) {
+        let score = isIncrement ? pair.score + (old ?? 0) : pair.score
+        guard !score.isNaN else {
+            throw CommandFailure(text: "ERR resulting score is not a number (NaN)")
+        }
+        if old == nil ? options.contains("XX") : options.contains("NX") { return (nil, ()) }
+        if let old,
+            options.contains("GT") && score <= old || options.contains("LT") && score >= old
+        {
+            return (nil, ())
+        }
+        tally.lastScore = score
+        if old == nil { tally.added += 1 } else if old != score { tally.changed += 1 }
+        return (score, ())
+    }
+
+    func reply(_ tally: Tally) -> CommandReply {
+        if isIncrement { return tally.lastScore.map { .double($0) } ?? .null }
+        return .count(options.contains("CH") ? tally.added + tally.changed : tally.added)
+    }
+}

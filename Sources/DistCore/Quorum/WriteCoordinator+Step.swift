@@ -1,0 +1,24 @@
+extension WriteCoordinator {
+    /// The action that the caller must take next.
+    package enum Step: Hashable, Sendable {
+        case wait
+        /// Write to this node's own replica, which was left until last, and report its reply.
+        case storeLocally
+        /// Assign a version above this one, call `startAttempt`, and send the write to every owner
+        /// again (rule W2).
+        case retry(above: Version)
+        case finish(Outcome)
+    }
+
+    /// The final result of the write.
+    package enum Outcome: Hashable, Sendable {
+        /// The consistency level was reached. `acks` replicas hold the version or one that
+        /// overwrote it.
+        case written(Version, acks: Int)
+        /// The write was a resend under its original version, and a replica holds this newer one.
+        /// If `isDefinite`, no quorum ever held or will hold the original version, so the caller
+        /// can safely write again under a new one.
+        case conflict(Version, isDefinite: Bool)
+        case failed(QuorumFailure)
+    }
+}

@@ -1,0 +1,98 @@
+import GrepvineDistCore
+
+/// A notification or request from one component of a node to another, delivered by
+/// `Node.dispatchEvents`.
+enum ComponentEvent {
+    // Events about replicas and peers.
+    /// The given owner may be missing writes in the partition.
+    case partitionDirty(Partition, at: NodeID)
+    /// The given owners missed a write that other owners accepted, and need hints.
+    indirect case writeMissed(PendingWrite, by: [NodeID])
+    /// Several consecutive requests to the peer have timed out.
+    case peerUnresponsive(NodeID)
+    /// This node has lost data that it had acknowledged.
+    case dataLost
+    /// This node discarded its old records of a partition, because the other owners advanced the
+    /// purge horizon (the timestamp up to which tombstones may be purged) without it.
+    case partitionReset(Partition)
+    /// A FLUSHALL is now recorded in the checkpoint on disk, so a restart cannot restore the
+    /// flushed keys.
+    case flushPersisted(UInt64, for: NodeID)
+    /// The metadata that this node gossips about itself needs updating.
+    case metadataChanged
+
+    /// A message that this node has sent to itself.
+    indirect case message(any DecodedMessage, MessageEnvelope)
+    /// A message for this grep search could not be sent to the replica.
+    case searchSendFailed(UInt64)
+
+    // Events about individual keys.
+    /// Requests a quorum read.
+    indirect case read(QuorumReadRequest)
+    /// Requests replication of a record that already has a version.
+    indirect case write(PendingWrite)
+    /// Requests that a mutation be assigned a version and replicated to the owners of its key.
+    indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
+    /// A read requested by another component has finished.
+    indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
+    /// A write requested by another component, not directly by a client, has finished.
+    indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
+    /// A key on which clients of this node are blocked was written.
+    case awaitedKeyWritten(KeyHash)
+    /// A transaction or script published a Pub/Sub message.
+    case publish([UInt8], to: [UInt8])
+}
+
+/// A quorum read on behalf of an atomic command or transaction.
+struct QuorumReadRequest {
+    let key: Key
+    let ballot: Version?
+    let purpose: PendingRead.Purpose
+    /// A version that some owner is known to store; the read must return at least this version.
+    let atLeast: Version
+    let deadline: Instant
+}
+
+extension NodeContext {
+    /// Starts a quorum read for an atomic command or transaction.
+    ///
+    /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
+    ///   (rule C2).
+    mutating func read(
+        _ key: Key, under ballot: Version?, for purpose: PendingRead.Purpose,
+        atLeast: Version = .zero, until deadline: Instant
+    ) {
+        events.append(
+            .read(
+                QuorumReadRequest(
+                    key: key, ballot: ballot, purpose: purpose, atLeast: atLeast,
+                    deadline: deadline)))
+    }
+
+    /// Replicates the result of an atomic command or transaction to all owners (Paxos phase 2). The
+    /// record's version is the ballot.
+    ///
+    /// A single record is applied to the local store last. If another proposer has preempted the
+    /// write, one rejection then suffices to retry safely, even while a third owner is down.
+    ///
+    /// - Parameters:
+    ///   - isSingleRecord: Whether the record is valid without any other record being written.
+    ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplies`.
+    mutating func write(
+        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
+        replies: [UInt8] = []
+    ) {
+        let partition = Partition(of: record.key)
+        let owners = topology?.owners(of: partition) ?? []
+        let writesLocallyLast = isSingleRecord && owners.count > 1
+        let coordinator = WriteCoordinator(
+            owners: owners, level: .quorum, version: record.version, versionSource: .existing,
+            deferredLocal: writesLocallyLast ? id : nil)
+        events.append(
+            .write(
+                PendingWrite(
+                    coordinator: coordinator, record: record.encoded(), partition: partition,
+                    purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
+                    startedAt: now.instant, ballot: record.version, forwardedReplies: replies)))
+    }
+}

@@ -1,0 +1,81 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// A command handler's access to the connection that sent the command.
+///
+/// A handler can use the client's state, reply, and submit requests to the node. It cannot reach
+/// the parser or the reply queue, so it cannot break the order of replies.
+struct RedisCommandContext {
+    private let connection: RedisConnection
+
+    init(_ connection: RedisConnection) { self.connection = connection }
+
+    var id: UInt64 { connection.id }
+
+    /// Command statistics, the slow log and monitors, shared by all Redis clients of the node.
+    var commandStats: CommandStats { connection.commandStats }
+
+    /// Accessed in place, so that queueing a command after MULTI does not copy the queue.
+    var state: ClientState {
+        _read { yield connection.state }
+        nonmutating _modify { yield &connection.state }
+    }
+
+    var replySuppression: ReplySuppression {
+        get { connection.replySuppression }
+        nonmutating set { connection.replySuppression = newValue }
+    }
+
+    /// Writes a reply, which is sent after the replies to all earlier commands.
+    func reply(_ output: inout IOBuffer, _ write: (inout IOBuffer) -> Void) {
+        connection.reply(&output, write)
+    }
+
+    /// Sends the requests of a command to the node, subject to back-pressure.
+    func submit(
+        _ command: PendingCommand, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) {
+        connection.submit(command, arguments, node: &node, output: output)
+    }
+
+    /// Reserves the next position in the reply order. The handler must send exactly one request
+    /// with the returned ID; `size` is the number of bytes that the request holds meanwhile.
+    func reserveReply(_ format: ReplyFormat, size: Int = 0) -> RequestID {
+        let request = RequestID(session: id, number: connection.queue.nextNumber)
+        connection.queue.append(format, connection.state.version, size: size)
+        return request
+    }
+
+    /// Runs the encoded commands of a transaction before the rest of the input. See
+    /// `RequeuedCommands`.
+    func replay(_ commands: [UInt8], count: Int, isInOrder: Bool, prefixed: Int?) {
+        connection.replay.begin(commands, count: count, isInOrder: isInOrder, prefixed: prefixed)
+    }
+
+    /// Closes the connection once the pending replies are sent.
+    func close() { connection.isClosing = true }
+
+    /// Replies to the HELP subcommand of `command` with pairs of syntax and description.
+    func replyWithHelp(_ command: String, _ lines: [(String, String)], _ output: inout IOBuffer) {
+        let lines = lines + [("HELP", "Print this help.")]
+        reply(&output) {
+            $0.appendArrayHeader(lines.count * 2 + 1)
+            $0.appendSimpleString("\(command) <subcommand> [<arg> ...]. Subcommands are:")
+            for (name, text) in lines {
+                $0.appendSimpleString(name)
+                $0.appendSimpleString("    \(text)")
+            }
+        }
+    }
+
+    /// Replies with the error for an unknown subcommand or a wrong number of arguments.
+    func rejectSubcommand(_ command: String, _ subcommand: String, _ output: inout IOBuffer) {
+        reply(&output) {
+            $0.appendError(
+                "ERR unknown subcommand or wrong number of arguments for '\(subcommand)'."
+                    + " Try \(command) HELP.")
+        }
+    }
+}

@@ -1,0 +1,52 @@
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// Layout of the data directory of a process that runs one node per core: a subdirectory for each
+/// node and a `cores` file with their number. Each node stores its own partitions, so the number
+/// cannot change.
+package enum PerCoreDataDirectory {
+    private static let coreCountFile = "cores"
+
+    /// Returns the data directory of the node on `core`, counting from 0.
+    package static func path(of core: Int, in directory: String) -> String {
+        "\(directory)/core-\(core + 1)"
+    }
+
+    /// Throws if the directory was created with a different number of cores.
+    package static func check(_ directory: String, cores: Int) throws(DataDirectoryError) {
+        let recordedCores: Int
+        if let text = try DurableFile.read("\(directory)/\(coreCountFile)", atMost: 64) {
+            let digits = String(decoding: text, as: UTF8.self).prefix { $0.isWholeNumber }
+            guard let count = Int(digits), count > 0 else {
+                throw DataDirectoryError.corrupt("\(directory)/\(coreCountFile)")
+            }
+            recordedCores = count
+        } else {
+            guard access("\(directory)/state", F_OK) == 0 else { return }
+            recordedCores = 1
+        }
+        guard recordedCores == cores else {
+            throw DataDirectoryError(
+                description:
+                    "\(directory) was created with --cores \(recordedCores), and its data is"
+                    + " divided among those cores; start with --cores \(recordedCores)")
+        }
+    }
+
+    /// Creates the parent directory of the per-core directories.
+    package static func create(_ directory: String) throws(DataDirectoryError) {
+        guard mkdir(directory, 0o755) == 0 || errno == EEXIST else {
+            throw DataDirectoryError.system("create", directory)
+        }
+    }
+
+    /// Durably records the number of cores that the directory was created with.
+    package static func recordCoreCount(_ directory: String, cores: Int) throws(DataDirectoryError)
+    {
+        try DurableFile.replace(
+            directory, coreCountFile, with: Array("\(cores)\n".utf8), mode: 0o644, isSynced: true)
+    }
+}

@@ -1,0 +1,25 @@
+import CLinux
+
+/// A huge page of a segment that appends will soon reach. The kernel zeroes all 2 MiB on first
+/// touch, which takes milliseconds in a virtual machine, so another thread prefaults the page.
+package struct HugePageToPrefault: Hashable, Sendable {
+    let address: UInt
+
+    static let size: UInt = 2 << 20
+
+    /// Returns the next huge page if an append crosses the middle of the current one; otherwise
+    /// nil.
+    ///
+    /// - Parameter remaining: The number of bytes from `start` to the end of the segment.
+    @inline(__always)
+    init?(appending count: Int, at start: UnsafeRawPointer, remaining: Int) {
+        let first = UInt(bitPattern: start)
+        let ahead = first + Self.size / 2
+        address = (ahead + UInt(count)) & ~(Self.size - 1)
+        guard address > ahead, address < first + UInt(remaining) else { return nil }
+    }
+
+    /// Asks the kernel to populate the page; callable from any thread. No byte is read or modified,
+    /// so this is safe even if the segment is written or freed concurrently.
+    package func prefault() { grepvine_prefault(address) }
+}

@@ -1,0 +1,113 @@
+import CLinux
+package import GrepvineDistCore
+
+/// The versions that this store recently held and has since replaced or removed. When a write is
+/// retried, a replica can report that it once stored that version, so the coordinator does not
+/// rewrite a value that clients may already have read and overwritten (rule W2).
+///
+/// The history is a fixed-size, direct-mapped table. Each entry also keeps the highest timestamp
+/// displaced from it; for versions up to that timestamp the result is unknown.
+struct SupersededVersions: ~Copyable {
+    /// One table entry, initially all zeroes.
+    private struct Entry {
+        var version: Version
+        /// The highest timestamp of any version that a colliding version has pushed out of this
+        /// table entry.
+        var maxDisplaced: HybridTimestamp
+    }
+
+    private static let count = 1 << 16
+    /// The entry stride, chosen so that no entry spans two cache lines and the table fits one 2 MiB
+    /// huge page.
+    private static let entryBytes = 32
+
+    /// The table's memory, mapped on first use.
+    private var memory: MemorySegment?
+    private var entries: UnsafeMutableRawPointer?
+    /// The timestamp up to which versions may have been stored in a previous boot; nil while the
+    /// history is disabled.
+    private var start: HybridTimestamp?
+    /// Recently added versions, buffered here while their table entries are prefetched.
+    private let pending = UnsafeMutableBufferPointer<Version>.allocate(capacity: 32)
+    private var pendingCount = 0
+
+    deinit { pending.deallocate() }
+
+    /// Starts recording. Versions up to `start` may have been stored and replaced earlier.
+    mutating func enable(after start: HybridTimestamp) { self.start = start }
+
+    var isEnabled: Bool { start != nil }
+
+    @inline(__always)
+    mutating func insert(_ version: Version) {
+        guard isEnabled else { return }
+        grepvine_prefetch(entry(of: version))
+        pending[pendingCount] = version
+        pendingCount += 1
+        if pendingCount == pending.count { flushPending() }
+    }
+
+    private mutating func flushPending() {
+        if entries == nil {
+            memory = MemorySegment(bytes: Self.count * Self.entryBytes)
+            entries = memory?.base
+        }
+        for version in pending {
+            guard let entry = entry(of: version) else {
+                preconditionFailure("cannot allocate 2 MiB for the version history")
+            }
+            let old = entry.pointee
+            guard old.version != version else { continue }
+            let maxDisplaced = max(old.maxDisplaced, old.version.clock)
+            entry.pointee = Entry(version: version, maxDisplaced: maxDisplaced)
+        }
+        pendingCount = 0
+    }
+
+    /// Returns whether the version was once stored here and then replaced or removed; nil if that
+    /// is no longer known.
+    ///
+    /// - Parameter isFromThisBoot: The version was assigned in this boot, so no previous boot can
+    ///   have stored it.
+    func contains(_ version: Version, isFromThisBoot: Bool) -> Bool? {
+        guard let start else { return nil }
+        if pending[..<pendingCount].contains(version) { return true }
+        var maxDisplaced = isFromThisBoot ? HybridTimestamp(rawValue: 0) : start
+        if let entry = entry(of: version)?.pointee {
+            if entry.version == version { return true }
+            maxDisplaced = max(maxDisplaced, entry.maxDisplaced)
+        }
+        return version.clock > maxDisplaced ? false : nil
+    }
+
+    @inline(__always)
+    private func entry(of version: Version) -> UnsafeMutablePointer<Entry>? {
+        let hash = Int(truncatingIfNeeded: FastHash.fold(version.clock.rawValue, version.origin))
+        let offset = (hash & (Self.count - 1)) * Self.entryBytes
+        return entries?.advanced(by: offset).assumingMemoryBound(to: Entry.self)
+    }
+}
+
+extension RecordStore {
+    /// Starts recording replaced versions, which other replicas and coordinators may query.
+    /// Versions up to `start` may have been stored in a previous boot.
+    package mutating func enableVersionHistory(after start: HybridTimestamp) {
+        versionHistory.enable(after: start)
+    }
+
+    /// Whether replaced versions are recorded. False on a node that has never had peers.
+    package var hasVersionHistory: Bool { versionHistory.isEnabled }
+
+    /// Adds to the history the version of an atomic command (a read-modify-write through Paxos)
+    /// that arrived after a newer write. The command still counts as applied just before that
+    /// write, because its Paxos promise kept older writes out.
+    package mutating func recordSuperseded(_ version: Version) { versionHistory.insert(version) }
+
+    /// Returns whether the version was once stored here and then replaced or removed; nil if that
+    /// is no longer known.
+    ///
+    /// - Parameter isFromThisBoot: This node assigned the version in its current boot.
+    package func wasStored(_ version: Version, isFromThisBoot: Bool = false) -> Bool? {
+        versionHistory.contains(version, isFromThisBoot: isFromThisBoot)
+    }
+}

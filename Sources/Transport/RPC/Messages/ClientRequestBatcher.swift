@@ -1,0 +1,100 @@
+package import GrepvineDistCore
+
+/// Batches a client's requests of one kind to one replica into a single frame (design decision
+/// 0053). The frame formats are the same as between nodes.
+package struct ClientRequestBatcher: ~Copyable {
+    /// The maximum number of requests per batch. A node rejects a client's frame that has more.
+    package static let maxItems = 64
+    /// The maximum size of a batched key or record, in bytes. A larger one is sent in its own
+    /// frame.
+    package static let maxItemSize = 4 << 10
+    /// The maximum size of a batch reply frame, in bytes.
+    package static let maxReplySize = 512 << 10
+
+    private let kind: FrameKind
+    private var body = IOBuffer()
+    private var count = 0
+
+    /// Creates an empty batch.
+    ///
+    /// - Parameter kind: `writeBatch`, `versionBatch` or `readBatch`.
+    package init(_ kind: FrameKind) { self.kind = kind }
+
+    /// Adds a request: a record in its storage format for `writeBatch`, otherwise a key. Returns
+    /// true if the batch is now full.
+    package mutating func add(_ id: UInt64, _ bytes: [UInt8]) -> Bool {
+        withUnsafeBytes(of: id.littleEndian) { body.append($0) }
+        if kind != .writeBatch {
+            withUnsafeBytes(of: UInt16(bytes.count).littleEndian) { body.append($0) }
+        }
+        body.append(bytes)
+        count += 1
+        return count == Self.maxItems
+    }
+
+    /// Appends the batch to `output` as one frame and empties it. Does nothing if the batch is
+    /// empty.
+    package mutating func flush(to output: inout IOBuffer, epoch: UInt64, clock: HybridTimestamp) {
+        guard count > 0 else { return }
+        let header = FrameHeader(
+            kind: kind.rawValue, requestID: 0, epoch: epoch, clock: clock.rawValue)
+        output.appendFrame(header, body: UnsafeRawBufferPointer(body.readable))
+        removeAll()
+    }
+
+    package mutating func removeAll() {
+        body.removeAll()
+        count = 0
+    }
+}
+
+/// Reads the items of a batch frame, each of which starts with a request ID. The `next…` methods
+/// return nil both at the end and on malformed input; `isAtEnd` distinguishes the two.
+package struct BatchFrameReader {
+    private var rest: UnsafeRawBufferPointer
+
+    package init(_ body: UnsafeRawBufferPointer) { rest = body }
+
+    package var isAtEnd: Bool { rest.isEmpty }
+
+    /// Returns the next request ID of a `writeBatchReply` frame.
+    package mutating func nextID() -> UInt64? { take(8)?.word(at: 0) }
+
+    /// Returns the next item of a `versionBatchReply` frame.
+    package mutating func nextVersion() -> (id: UInt64, version: Version)? {
+        take(24).map { ($0.word(at: 0), $0.version(at: 8)) }
+    }
+
+    /// Returns the next item of a `versionBatch` or `readBatch` frame. The key points into the
+    /// frame.
+    package mutating func nextKey() -> (id: UInt64, key: UnsafeRawBufferPointer)? {
+        guard rest.count > 10 else { return nil }
+        let length = UInt16(littleEndian: rest.loadUnaligned(fromByteOffset: 8, as: UInt16.self))
+        guard length > 0, let item = take(10 + Int(length)) else { return nil }
+        return (item.word(at: 0), UnsafeRawBufferPointer(rebasing: item[10...]))
+    }
+
+    /// Returns a copy of the next record of a `writeBatch` or `readBatchReply` frame.
+    package mutating func nextRecord() -> (id: UInt64, record: Record)? {
+        guard rest.count > 8 + RecordLayout.headerSize else { return nil }
+        let bytes = UnsafeRawBufferPointer(rebasing: rest[8...])
+        func field<Number: FixedWidthInteger & BitwiseCopyable>(_ offset: Int) -> Number {
+            Number(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Number.self))
+        }
+        let size = RecordLayout.size(
+            keyLength: Int(field(RecordLayout.keyLength) as UInt16),
+            valueLength: Int(field(RecordLayout.valueLength) as UInt32),
+            expires: field(RecordLayout.flags) & RecordLayout.expires != 0)
+        let stored = UnsafeRawBufferPointer(rebasing: bytes.prefix(size))
+        guard let record = Record(decoding: stored.bytes), let item = take(8 + size) else {
+            return nil
+        }
+        return (item.word(at: 0), record)
+    }
+
+    private mutating func take(_ count: Int) -> UnsafeRawBufferPointer? {
+        guard count <= rest.count else { return nil }
+        defer { rest = UnsafeRawBufferPointer(rebasing: rest[count...]) }
+        return UnsafeRawBufferPointer(rebasing: rest[..<count])
+    }
+}

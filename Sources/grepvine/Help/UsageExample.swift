@@ -1,0 +1,178 @@
+/// An example command line and its explanation, for help and the manual page.
+struct UsageExample: Hashable, Sendable {
+    /// The arguments after `grepvine` in shell syntax; an argument that contains spaces is
+    /// single-quoted.
+    let line: String
+    let explanation: String
+
+    init(_ line: String, _ explanation: String) {
+        self.line = line
+        self.explanation = explanation
+    }
+}
+
+extension Command {
+    var examples: [UsageExample] { Self.allExamples[name] ?? [] }
+
+    /// The flags shown by `--help`; empty if the command has so few that all are shown.
+    var commonFlags: [String] { Self.allCommonFlags[name] ?? [] }
+
+    private static let allCommonFlags: [String: [String]] = [
+        "serve": [
+            "name", "listen", "port", "resp-port", "http-port", "seeds", "expect", "data",
+            "max-memory", "eviction", "config",
+        ],
+        "dev": ["nodes", "port", "resp-port", "http-port", "replicas", "max-memory"],
+        "config show": ["server", "json", "config"],
+        "grep": [
+            "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
+            "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
+            "server",
+        ],
+        "bench": ["resp", "clients", "pipeline", "keys", "seconds", "grep", "server"],
+    ]
+
+    private static let allExamples: [String: [UsageExample]] = [
+        "serve": [
+            UsageExample("serve", "start a single-node cluster"),
+            UsageExample(
+                "serve --name a --listen 10.0.0.1 --expect 3 --seeds 10.0.0.1,10.0.0.2,10.0.0.3",
+                "start the first of three nodes; give the others the same seeds"),
+        ],
+        "dev": [
+            UsageExample("dev", "run three nodes on loopback until Ctrl-C"),
+            UsageExample("dev --nodes 5 --port 9000", "run five nodes on ports 9000 to 9004"),
+        ],
+        "load": [
+            UsageExample("load docs/ README.md", "load README.md and all files under docs/"),
+            UsageExample(
+                "load /srv/wiki --strip /srv/ --prefix en:",
+                "store /srv/wiki/home under the key en:wiki/home, and so on"),
+        ],
+        "grep": [
+            UsageExample(
+                "grep -i 'time.?out' --prefix logs/",
+                "search keys that begin with logs/, ignoring case"),
+            UsageExample(
+                "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
+                "list the keys of matching JSON documents that satisfy both conditions"),
+            UsageExample(
+                "grep -n 'func main' --files src/", "search local files instead of the cluster"),
+        ],
+        "keys": [
+            UsageExample("keys --prefix users/", "list the keys that begin with users/"),
+            UsageExample("keys -g '*.json' --count", "count the keys that match a glob"),
+        ],
+        "inspect": [
+            UsageExample(
+                "inspect /var/lib/grepvine",
+                "verify a node's write-ahead log and print one line per file")
+        ],
+        "backup create": [
+            UsageExample(
+                "backup create /backups/monday",
+                "back up the cluster while it keeps serving requests")
+        ],
+        "backup verify": [
+            UsageExample("backup verify /backups/monday", "exit with code 0 if the backup is valid")
+        ],
+        "backup list": [
+            UsageExample(
+                "backup list /backups", "show the start time, state and size of each backup")
+        ],
+        "restore": [
+            UsageExample(
+                "restore /backups/monday --server 10.0.0.9", "restore into a new, empty cluster")
+        ],
+        "get": [UsageExample("get greeting", "print the exact bytes of the value")],
+        "set": [
+            UsageExample("set greeting hello --ttl 10m", "set a value that expires in ten minutes"),
+            UsageExample(
+                "set report @report.json --type json", "store the contents of a file as JSON"),
+            UsageExample("set listing -", "read the value from standard input"),
+        ],
+        "del": [
+            UsageExample("del greeting", "delete one key"),
+            UsageExample(
+                "del --prefix sessions/ --yes", "delete all keys that begin with sessions/"),
+        ],
+        "ttl": [UsageExample("ttl greeting", "print the remaining seconds, or `never`")],
+        "expire": [
+            UsageExample("expire greeting 10m", "expire the key in ten minutes"),
+            UsageExample("expire greeting never", "remove the key's expiry"),
+        ],
+        "lock": [
+            UsageExample(
+                "lock nightly-report -- make report", "run the job on only one machine at a time"),
+            UsageExample(
+                "lock --wait 0s nightly-report -- make report",
+                "exit immediately if another client holds the lock"),
+        ],
+        "status": [
+            UsageExample("status --server 10.0.0.1", "exit with code 0 if the cluster is healthy")
+        ],
+        "members": [
+            UsageExample("members", "list the members as seen by the first node that replies")
+        ],
+        "explain": [
+            UsageExample("explain greeting", "show the key's owners, preferred owner first")
+        ],
+        "repair": [
+            UsageExample(
+                "repair --watch", "repair and wait until all reachable replicas are in sync")
+        ],
+        "await-sync": [
+            UsageExample(
+                "await-sync --timeout 5m", "wait before stopping the next node in a rolling upgrade"
+            )
+        ],
+        "config show": [
+            UsageExample(
+                "config show --port 9000", "show the settings that `serve --port 9000` would use"),
+            UsageExample("config show --server 10.0.0.1", "show the settings of a running node"),
+        ],
+        "keyring generate": [
+            UsageExample(
+                "keyring generate", "print a new key; store it in a file that only you can read")
+        ],
+        "keyring list": [UsageExample("keyring list", "show the key IDs on each node")],
+        "keyring add": [
+            UsageExample(
+                "keyring add @next.key --gossip-key-file gossip.key",
+                "rotation step 1: install the new key")
+        ],
+        "keyring use": [
+            UsageExample(
+                "keyring use aeadffd4 --gossip-key-file gossip.key",
+                "rotation step 2: make the new key primary")
+        ],
+        "keyring remove": [
+            UsageExample(
+                "keyring remove e59470e7 --gossip-key-file next.key",
+                "rotation step 3: remove the old key")
+        ],
+        "chaos set": [
+            UsageExample(
+                "chaos set --drop 10% --delay 20ms --for 30s",
+                "simulate a slow, lossy network for 30 seconds")
+        ],
+        "chaos partition": [
+            UsageExample(
+                "chaos partition --peer n3 --for 30s", "block traffic to and from n3 for 30 seconds"
+            )
+        ],
+        "chaos show": [UsageExample("chaos show", "list the active faults")],
+        "chaos heal": [UsageExample("chaos heal", "remove all faults")],
+        "bench": [
+            UsageExample(
+                "bench --resp 127.0.0.1:7379 --pipeline 1,16",
+                "benchmark a Redis-protocol server at pipeline depths 1 and 16"),
+            UsageExample("bench --clients 16", "compare proxy and direct routing on a cluster"),
+        ],
+        "version": [UsageExample("version", "print the version")],
+        "man": [UsageExample("man > grepvine.1", "write a file to view with `man -l`")],
+        "completion": [
+            UsageExample("completion bash > grepvine", "write a script for bash-completion")
+        ],
+    ]
+}

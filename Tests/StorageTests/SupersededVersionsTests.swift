@@ -1,0 +1,43 @@
+import GrepvineDistCore
+import GrepvineStorage
+import Testing
+
+@Suite("History of overwritten versions")
+struct SupersededVersionsTests {
+    private static func version(_ clock: UInt64) -> Version {
+        Version(clock: HybridTimestamp(rawValue: clock), origin: 3)
+    }
+
+    private static func write(_ clock: UInt64, to store: inout RecordStore) {
+        let record = Record(key: "k", version: version(clock), value: [1]).encoded()
+        record.withUnsafeBytes { bytes in
+            guard let view = RecordView.validated(bytes, checkingCRC: false) else { return }
+            let hash = store.hash(of: view.key, partition: view.partition)
+            #expect(store.merge(view, hash: hash) == .accepted)
+        }
+    }
+
+    @Test("overwritten versions are remembered until the history overflows (W2)")
+    func remembered() {
+        var store = RecordStore(configuration: StoreConfiguration(seed: 5))
+        Self.write(5, to: &store)
+        #expect(store.wasStored(Self.version(5)) == nil, "the history is not enabled yet")
+        store.enableVersionHistory(after: HybridTimestamp(rawValue: 10))
+        for clock: UInt64 in [11, 20, 30] { Self.write(clock, to: &store) }
+        #expect(store.wasStored(Self.version(5)) == true, "the version was overwritten")
+        #expect(store.wasStored(Self.version(6)) == nil, "a previous boot may have stored it")
+        #expect(
+            store.wasStored(Self.version(6), isFromThisBoot: true) == false,
+            "the version is from this boot")
+        #expect(store.wasStored(Self.version(11)) == true)
+        #expect(store.wasStored(Self.version(12)) == false)
+        #expect(
+            store.wasStored(Self.version(30)) == false, "the version is current, not overwritten")
+        for clock in 31..<130 as Range<UInt64> { Self.write(clock, to: &store) }
+        #expect((31..<129).allSatisfy { store.wasStored(Self.version($0)) == true })
+        for clock in 130..<300_000 as Range<UInt64> { Self.write(clock, to: &store) }
+        #expect(store.wasStored(Self.version(299_998)) == true)
+        #expect(
+            store.wasStored(Self.version(20)) == nil, "a forgotten version is reported as unknown")
+    }
+}
