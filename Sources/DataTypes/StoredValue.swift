@@ -147,7 +147,7 @@ package struct StoredValue: Sendable {
     /// `CollectionEditOverlay` overlay. Smaller collections are read in microseconds.
     private static let editThreshold = 16 << 10
 
-    /// Whether the value is held as an `CollectionEditOverlay`.
+    /// Whether the value is held as a `CollectionEditOverlay`.
     var isEdited: Bool { if case .edited? = parsed { true } else { false } }
 
     /// Returns whether the collection can remain a `CollectionEditOverlay` (text plus pending

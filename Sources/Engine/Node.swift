@@ -55,7 +55,7 @@ package struct Node: ~Copyable {
     /// Applies encryption and replay checks to incoming gossip (rule S6).
     package internal(set) var gossipFilter: GossipFilter
     /// Tracks whether the memory limit is causing writes to be rejected.
-    var memoryMonitor = MemoryMonitor()
+    var memoryMonitor = OutOfMemoryMonitor()
     /// Scripts, by the SHA-1 hash that EVALSHA uses.
     package var scripts = ScriptCache()
 

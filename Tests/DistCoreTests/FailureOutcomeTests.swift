@@ -34,7 +34,7 @@ struct FailureOutcomeTests {
     func memoryLimit() {
         let quorumFailure = QuorumFailure(
             code: .overloaded, level: .quorum, reached: 0, needed: 1, owners: 1,
-            missing: [node(0)], isDefinite: true, version: .zero, outOfMemory: [node(0)])
+            missing: [node(0)], isDefinite: true, version: .zero, outOfSpace: [node(0)])
         #expect(
             quorumFailure.failure { _ in "a" }.message
                 == "node a reached its memory or disk limit (--max-memory); nothing was written")

@@ -13,7 +13,7 @@ struct TransactionScenarioTests {
         let scenario = try KeyScenario(.scripted(nodes: 4))
         let simulator = scenario.simulator
         let number = simulator.ledger.history.beginTransfer(to: [0, 1])
-        let commands = TransactionQueueLeaseWorkload.lists[0...1].map { list in
+        let commands = CoordinationWorkloads.lists[0...1].map { list in
             [Array("rpush".utf8), list.bytes, Array("\(number)".utf8)]
         }
         simulator.send(
@@ -31,8 +31,8 @@ struct TransactionScenarioTests {
         for machine in 0..<4 {
             #expect(scenario.node(machine) { $0.pendingWork.atomicCommands } ?? 0 == 0)
         }
-        return scenario.version(scenario.owners[0], TransactionQueueLeaseWorkload.lists[0]) != nil
-            || scenario.version(scenario.owners[1], TransactionQueueLeaseWorkload.lists[0]) != nil
+        return scenario.version(scenario.owners[0], CoordinationWorkloads.lists[0]) != nil
+            || scenario.version(scenario.owners[1], CoordinationWorkloads.lists[0]) != nil
     }
 
     @Test("a transaction is all-or-nothing whenever its coordinator is isolated (C5)")

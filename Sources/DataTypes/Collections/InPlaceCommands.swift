@@ -23,7 +23,7 @@ extension AtomicCommand {
         return apply(to: line, of: text, in: &value, context)
     }
 
-    /// Applies one command of a batch to an `CollectionEditOverlay`, which records changed elements
+    /// Applies one command of a batch to a `CollectionEditOverlay`, which records changed elements
     /// without rewriting the collection's text. Returns nil if that is not possible.
     private func edit(
         _ value: inout StoredValue?, _ type: ContentType, _ context: Context

@@ -18,14 +18,14 @@ package struct QuorumFailure: Hashable, Sendable {
     /// before retrying (rule P4).
     package var epoch: UInt64?
     /// The replicas in `missing` that were reachable but out of memory or disk space.
-    package var outOfMemory: [NodeID]
+    package var outOfSpace: [NodeID]
 
     package init(
         code: Failure.Code, level: Consistency, reached: Int, needed: Int, owners: Int,
         missing: [NodeID], isDefinite: Bool, version: Version? = nil, epoch: UInt64? = nil,
-        outOfMemory: [NodeID] = []
+        outOfSpace: [NodeID] = []
     ) {
-        self.outOfMemory = outOfMemory
+        self.outOfSpace = outOfSpace
         self.code = code
         self.level = level
         self.reached = reached
@@ -64,17 +64,17 @@ package struct QuorumFailure: Hashable, Sendable {
     }
 
     private func cause(naming name: (NodeID) -> String) -> String {
-        let others = missing.filter { !outOfMemory.contains($0) }
+        let others = missing.filter { !outOfSpace.contains($0) }
         if code == .overloaded, others.isEmpty {
-            guard !outOfMemory.isEmpty else { return "too many requests are pending on this node" }
-            let (nodes, their) = outOfMemory.count == 1 ? ("node", "its") : ("nodes", "their")
+            guard !outOfSpace.isEmpty else { return "too many requests are pending on this node" }
+            let (nodes, their) = outOfSpace.count == 1 ? ("node", "its") : ("nodes", "their")
             return
-                "\(nodes) \(Self.list(outOfMemory.map(name))) reached \(their) memory or disk limit"
+                "\(nodes) \(Self.list(outOfSpace.map(name))) reached \(their) memory or disk limit"
                 + " (--max-memory)"
         }
         let isUnavailable = [.unavailable, .timedOut, .stale, .overloaded].contains(code)
         let groups = [
-            ("out of memory or disk space", outOfMemory),
+            ("out of memory or disk space", outOfSpace),
             (isUnavailable ? "unavailable" : "failed", others),
         ]
         .filter { !$0.1.isEmpty }.map { "\($0.0): \(Self.list($0.1.map(name)))" }

@@ -410,7 +410,7 @@ extension WriteCoordinator {
             code: code, level: level, reached: min(countedAcks(), needed - 1), needed: needed,
             owners: owners.count, missing: missing.map { owners[$0] },
             isDefinite: isCertainlyAbsent, version: version, epoch: highestEpoch,
-            outOfMemory: overloadedOwners)
+            outOfSpace: overloadedOwners)
     }
 
     /// Whether a replica with this reply may hold the version now or later. A transient rejection

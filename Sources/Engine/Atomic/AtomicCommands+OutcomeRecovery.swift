@@ -10,7 +10,7 @@ import GrepvineTransport
 /// along with the record that it wrote, or rejects that record from now on. The client therefore
 /// still gets a reply when a proposer fails, and the command is applied once (rule C6).
 struct OutcomeRecovery {
-    /// The highest version that a replica has reported for the write that contains the command.
+    /// The highest version that a replica has reported for the record that the command produced.
     var version: Version?
     var response: [UInt8] = []
     var replies: [NodeID: OutcomeReply] = [:]

@@ -350,8 +350,8 @@ extension AtomicCommands {
     /// forwards it again.
     private static let commandRevoked = Failure(
         .notReady,
-        "a command in the same batch is being retried on another replica; nothing was"
-            + " written here")
+        "the command's Paxos round was aborted, because another command in it is being retried on"
+            + " a different replica; nothing was written")
     static let queueTimeout = Failure(
         .timedOut,
         "timed out waiting for earlier commands on the same key; nothing was written")

@@ -13,7 +13,7 @@ struct OutcomeQuery: DecodedMessage, Equatable {
     /// The sender's latest timestamp when it forwarded the command. The proposer's ballot is
     /// higher.
     var forwardedAt: HybridTimestamp
-    /// The version of the write that contains the command, if another replica has reported it.
+    /// The version of the record that the command produced, if another replica has reported it.
     var version: Version?
     var key: Key
 
@@ -59,10 +59,10 @@ struct OutcomeQuery: DecodedMessage, Equatable {
 enum OutcomeReply: DecodedMessage, Equatable {
     static let kind = PeerMessageKind.outcomeReply
 
-    /// The replica has not accepted a write that contains the command, and never will.
+    /// The replica has not accepted a record that the command produced, and never will.
     case rejected
-    /// The replica accepted the write that contains the command. A newer write may have replaced it
-    /// since.
+    /// The replica accepted the record that the command produced. A newer write may have replaced
+    /// it since.
     case accepted(Version, response: [UInt8])
     /// The replica does not know the outcome, because it has restarted or has dropped entries from
     /// its reply cache.

@@ -147,7 +147,7 @@ struct PatternParser {
             throw PatternError("look-around is not supported", at: start)
         }
         if skip("P") {
-            guard skip("<") else { throw failure("expected a name after (?P") }
+            guard skip("<") else { throw failure("expected <name> after (?P") }
             try groupName(since: start)
             return false
         }

@@ -202,7 +202,7 @@ extension Simulator {
     /// Checks that each grep hit comes from a value that a client wrote. Hits may be stale while
     /// faults are active.
     func checkOrigin(of hits: [DocumentHit], _ call: Int) {
-        for hit in hits where !TransactionQueueLeaseWorkload.owns(hit.key) {
+        for hit in hits where !CoordinationWorkloads.owns(hit.key) {
             for line in hit.lines where line.number == 1 {
                 if !checker.wasWritten(line.text, of: hit.key) {
                     violations.append(

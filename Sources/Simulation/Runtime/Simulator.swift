@@ -36,7 +36,7 @@ final class Simulator {
     var checkedGreps = 0
     var retries = 0
     var workload: KeyValueWorkload
-    var ledger: TransactionQueueLeaseWorkload
+    var ledger: CoordinationWorkloads
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
     var finalEntries: [Key: Entry?] = [:]
@@ -56,7 +56,7 @@ final class Simulator {
             skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1),
             allowsEviction: plan.evictingMemory != nil)
         clients = (0..<plan.clients + (plan.hasLedger ? 3 : 0)).map { SimulatedClient(number: $0) }
-        ledger = TransactionQueueLeaseWorkload(
+        ledger = CoordinationWorkloads(
             skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
         workload = KeyValueWorkload(plan)
         var machines: [SimulatedMachine] = []

@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 
 /// State of the workloads on the `ledger:` keys: list-append transactions, a job queue and a lease.
-struct TransactionQueueLeaseWorkload {
+struct CoordinationWorkloads {
     static let lists = (0..<ListAppendHistory.listCount).map { Key(Array("ledger:\($0)".utf8)) }
     static let lease: Key = "ledger:lease"
     static let queue: Key = "ledger:queue"
@@ -42,14 +42,14 @@ extension Simulator {
         let number = ledger.history.beginTransfer(to: lists)
         let entry = Array("\(number)".utf8)
         let commands = lists.map {
-            [Array("rpush".utf8), TransactionQueueLeaseWorkload.lists[$0].bytes, entry]
+            [Array("rpush".utf8), CoordinationWorkloads.lists[$0].bytes, entry]
         }
         log { "c\(client) \(calls.count) transfer \(number) to \(lists) at n\(machine.index)" }
         send(Transaction(.commands(commands)), .transfer(number), of: client, at: machine)
     }
 
     func readLists(of client: Int, at machine: SimulatedMachine) {
-        let commands = TransactionQueueLeaseWorkload.lists.map { list in
+        let commands = CoordinationWorkloads.lists.map { list in
             [Array("lrange".utf8), list.bytes, Array("0".utf8), Array("-1".utf8)]
         }
         log { "c\(client) \(calls.count) read lists at n\(machine.index)" }
@@ -65,7 +65,7 @@ extension Simulator {
         log { "c\(client) \(calls.count) \(command) \(jobs) at n\(machine.index)" }
         let operation = AtomicCommand([Array(command.utf8)] + jobs.map { Array("job \($0)".utf8) })
         send(
-            .atomic(TransactionQueueLeaseWorkload.queue, operation), .enqueue(jobs), of: client,
+            .atomic(CoordinationWorkloads.queue, operation), .enqueue(jobs), of: client,
             at: machine)
     }
 
@@ -76,14 +76,14 @@ extension Simulator {
         let number = ledger.jobs.beginDequeue(count)
         if Bool.random(using: &random) {
             let pop = [
-                Array(command.utf8), TransactionQueueLeaseWorkload.queue.bytes,
+                Array(command.utf8), CoordinationWorkloads.queue.bytes,
                 Array("\(count)".utf8),
             ]
             send(Transaction(.command(pop)), .dequeue(number), of: client, at: machine)
         } else {
             let operation = AtomicCommand(command, "\(count)")
             send(
-                .atomic(TransactionQueueLeaseWorkload.queue, operation), .dequeue(number),
+                .atomic(CoordinationWorkloads.queue, operation), .dequeue(number),
                 of: client, at: machine)
         }
     }
@@ -94,14 +94,14 @@ extension Simulator {
             ledger.leases.release(held.number, at: now)
             let delete = AtomicCommand([Array("delifeq".utf8), held.value])
             return send(
-                .atomic(TransactionQueueLeaseWorkload.lease, delete), .release, of: client,
+                .atomic(CoordinationWorkloads.lease, delete), .release, of: client,
                 at: machine)
         }
         let value = "\(calls.count)"
-        let lifetime = TransactionQueueLeaseWorkload.lifetime / .milliseconds(1)
+        let lifetime = CoordinationWorkloads.lifetime / .milliseconds(1)
         let set = AtomicCommand("set", value, "nx", "px", "\(Int(lifetime))")
         send(
-            .atomic(TransactionQueueLeaseWorkload.lease, set),
+            .atomic(CoordinationWorkloads.lease, set),
             .lease(value: Array(value.utf8), above: ledger.leases.highestToken, since: now),
             of: client, at: machine)
     }
@@ -171,7 +171,7 @@ extension Simulator {
         }
         let operation = AtomicCommand("lrange", "0", "-1")
         send(
-            .atomic(TransactionQueueLeaseWorkload.queue, operation), .finalQueueRead, of: 0,
+            .atomic(CoordinationWorkloads.queue, operation), .finalQueueRead, of: 0,
             at: machines[0])
         run(until: now + 3_000_000_000)
         if !ledger.hasReadFinalQueue {

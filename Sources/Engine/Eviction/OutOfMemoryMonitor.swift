@@ -3,7 +3,7 @@ import GrepvineStorage
 
 /// Tracks whether the memory limit is causing writes to be rejected, and reports it to operators in
 /// the log and the node's health (rule E1).
-struct MemoryMonitor {
+struct OutOfMemoryMonitor {
     /// The store's count of records rejected for lack of memory, as of the last check.
     private var lastRejectionCount: UInt64 = 0
     /// Memory is reported as full until this time, ten seconds after the last rejection.
@@ -55,6 +55,6 @@ extension Node {
         guard memoryMonitor.isFull else { return nil }
         return "memory is full (\(store.usedBytes) of \(store.maxUsedBytes ?? 0) bytes for records"
             + " in use), so writes are rejected and only reads are served;"
-            + " \(MemoryMonitor.hint)"
+            + " \(OutOfMemoryMonitor.hint)"
     }
 }
