@@ -5,7 +5,8 @@
 /// States are built on demand and the cache is bounded. States built while the cache is full are
 /// valid only for the current window of text.
 struct ReverseDFA: Sendable {
-    /// A set of NFA positions and the kind of the character at the same offset.
+    /// The DFA state at one text offset: the NFA states that can still complete a match from there,
+    /// and the kind of the character that starts there.
     struct State: Hashable, Sendable {
         /// A bit set of the NFA states that consume the scalar at this offset and can still
         /// complete a match.
