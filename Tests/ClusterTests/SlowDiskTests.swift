@@ -6,7 +6,7 @@ extension ClusterTests {
     @Suite("Replies that wait for fsync (D1)")
     struct SlowDisk {
         /// C source of a preloaded `fdatasync` that sleeps on every call and fails once the file
-        /// `SYNC_FAILS` exists.
+        /// `SYNC_FAILS` exists. With `SYNC_FAILS_ONCE`, the failing call removes that file.
         private static let library = """
             #include <errno.h>
             #include <stdlib.h>
@@ -15,6 +15,7 @@ extension ClusterTests {
             int fdatasync(int file) {
                 usleep(atoi(getenv("SYNC_MICROSECONDS")));
                 if (access(getenv("SYNC_FAILS"), F_OK) != 0) return 0;
+                if (getenv("SYNC_FAILS_ONCE")) unlink(getenv("SYNC_FAILS"));
                 errno = EIO;
                 return -1;
             }
@@ -28,6 +29,44 @@ extension ClusterTests {
                 compiler, ["-shared", "-fPIC", "-o", built, source])
             try #require(result.code == 0, "\(result.output)")
             return built
+        }
+
+        @Test(
+            "a value that was durable survives the failed fsync of its successor",
+            arguments: ["always", "batch"])
+        func olderValue(policy: String) async throws {
+            try await ProcessCluster.run(1, starting: false) { cluster in
+                let directory = cluster.directory.path
+                let (failure, records) = (directory + "/fails", directory + "/data/records")
+                cluster.plans[0].arguments += ["--data", directory + "/data", "--fsync", policy]
+                cluster.plans[0].environment = [
+                    "LD_PRELOAD": try await Self.build(in: directory), "SYNC_MICROSECONDS": "0",
+                    "SYNC_FAILS": failure, "SYNC_FAILS_ONCE": "1",
+                ]
+                try cluster.start(0)
+                try await cluster.waitReady()
+                try #require(try cluster.redis(0).call("SET", "key", "durable") == .ok)
+                // A restart makes the value durable under every policy.
+                cluster.kill9(0)
+                try cluster.start(0)
+                try await cluster.waitReady()
+
+                #expect(FileManager.default.createFile(atPath: failure, contents: nil))
+                _ = try? cluster.redis(0).call("SET", "key", "never synced")
+                try await eventually("the node exits") { cluster.processes[0]?.exitCode != nil }
+                // The disk never received the new value.
+                for name in try FileManager.default.contentsOfDirectory(atPath: records)
+                where name.hasSuffix(".records") {
+                    let url = URL(fileURLWithPath: records + "/" + name)
+                    var bytes = try Data(contentsOf: url)
+                    guard let range = bytes.range(of: Data("never synced".utf8)) else { continue }
+                    bytes.resetBytes(in: range)
+                    try bytes.write(to: url)
+                }
+                try cluster.start(0)
+                try await cluster.waitReady()
+                #expect(try cluster.redis(0).call("GET", "key").text == "durable")
+            }
         }
 
         @Test(

@@ -151,17 +151,16 @@ extension Server {
         return (checkpoint, freed)
     }
 
-    /// Syncs the WAL and writes the shutdown checkpoint, regardless of the fsync policy.
+    /// Syncs the WAL and writes the shutdown checkpoint, regardless of the fsync policy. After a
+    /// disk failure the previous checkpoint stays: a new one would mark durable records as dead in
+    /// favour of records that may never have reached the disk.
     func closeWAL() {
         guard let wal = writeAheadLog else { return }
-        do throws(DataDirectoryError) {
-            try wal.write(&node)
+        if writeWAL() {
             let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: failure == nil)
             let removed = obsolete.map { ($0, wal.release($0)) }
             _ = diskThread?.post(
                 .checkpoint(checkpoint, after: wal.takeUnsyncedFiles(), removing: removed))
-        } catch {
-            handleDiskFailure(error)
         }
         diskThread?.stop()
         for case .failed(let error) in takeDiskReports() { handleDiskFailure(error) }

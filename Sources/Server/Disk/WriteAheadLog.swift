@@ -1,5 +1,4 @@
 import CLinux
-import Dispatch
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
@@ -31,7 +30,7 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
     private var sealed: [UInt64] = []
     private var pendingClose: [Int32] = []
     /// Descriptor of the directory, which must be synced after a file is created.
-    private let directoryDescriptor: Int32
+    let directoryDescriptor: Int32
     private var hasNewFiles = false
     /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
     /// when to try again for that size or larger.
@@ -39,7 +38,7 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
     /// The most recent allocation failure, retained for status reports.
     private var lastAllocationFailure: (reason: String, size: Int, time: Instant)?
     /// Size of each log file in bytes, by the file's serial number.
-    private var sizes: [UInt64: Int] = [:]
+    var sizes: [UInt64: Int] = [:]
     /// Offset up to which each log file has been written or zero-filled. An fsync of data below
     /// that offset is a third faster, because no file system metadata changes.
     private var zeroFilledEnd: [UInt64: Int] = [:]
@@ -51,7 +50,6 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
     private var averageSyncTime = Duration.zero
 
     static let checkpointFileName = "checkpoint"
-    private static let maxCheckpointSize = 1 << 30
 
     init(directory: String, owner: NodeID, policy: FsyncPolicy) throws(DataDirectoryError) {
         self.directory = directory + "/records"
@@ -68,7 +66,7 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
 
     deinit { for descriptor in [directoryDescriptor] + descriptors.values { close(descriptor) } }
 
-    private func path(_ serial: UInt64) -> String {
+    func path(_ serial: UInt64) -> String {
         "\(directory)/\(SegmentFileFormat.name(serial))"
     }
 
@@ -275,150 +273,4 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
         zeroFilledEnd[serial] = nil
         return descriptors.removeValue(forKey: serial)
     }
-}
-
-/// Crash recovery: loads the log and the checkpoint of the previous boot.
-extension WriteAheadLog {
-    /// Loads all log files and the checkpoint. Returns nil if there are no log files.
-    ///
-    /// - Parameters:
-    ///   - memory: Budget in bytes for loading the newest files into memory. Older files are mapped
-    ///     and read on demand. Nil loads all files.
-    ///   - log: Receives errors and, during a long recovery, progress events.
-    func read(
-        memory: Int?, _ log: (LogEvent) -> Void
-    ) throws(DataDirectoryError) -> PersistedRecords? {
-        var serials = try DurableFile.names(in: directory).compactMap(SegmentFileFormat.serial)
-        guard !serials.isEmpty else { return nil }
-        let checkpoint = try readCheckpoint(log)
-        for serial in serials where checkpoint?.isObsolete(serial) == true { unlink(path(serial)) }
-        serials.removeAll { checkpoint?.isObsolete($0) == true }
-        var segments: [PersistedSegment] = []
-        var lastProgressLog = SystemClock.now().instant
-        var memoryBudget = memory ?? .max
-        var isTruncated = false
-        serials.sort(by: >)
-        for start in stride(from: 0, to: serials.count, by: Self.readBatchSize) {
-            let batch = serials[start..<min(start + Self.readBatchSize, serials.count)]
-            let files = batch.map { serial in
-                defer { memoryBudget -= size(serial) }
-                return (path: path(serial), isCold: memoryBudget <= 0)
-            }
-            for (serial, result) in zip(batch, Self.read(files)) {
-                guard let file = try result.get() else {
-                    // The file was created but never written.
-                    unlink(path(serial))
-                    continue
-                }
-                try register(file, serial)
-                segments.append(file.records)
-                guard file.missingBytes > 0 else { continue }
-                isTruncated = true
-                log(
-                    LogEvent(
-                        .error, "records-missing",
-                        [
-                            "file": .text(SegmentFileFormat.name(serial)),
-                            "bytes": .count(file.missingBytes),
-                            "hint": .text(
-                                "the file is truncated; its records will be recovered"
-                                    + " from other replicas"),
-                        ]))
-            }
-            let now = SystemClock.now().instant
-            if now - lastProgressLog > .seconds(1) {
-                lastProgressLog = now
-                log(
-                    LogEvent(
-                        .info, "loading-wal",
-                        ["files": .count(segments.count), "total": .count(serials.count)]))
-            }
-        }
-        let found = Set(segments.map(\.serial))
-        let missing = checkpoint?.deadRecords.keys.filter { !found.contains($0) }.sorted() ?? []
-        if let first = missing.first {
-            log(
-                LogEvent(
-                    .error, "records-missing",
-                    [
-                        "files": .count(missing.count),
-                        "first": .text(SegmentFileFormat.name(first)),
-                        "hint": .text(
-                            "files are missing; their records will be recovered from"
-                                + " other replicas"),
-                    ]))
-        }
-        let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
-        return PersistedRecords(
-            segments: segments, checkpoint: checkpoint,
-            isIntact: isIntact && missing.isEmpty && !isTruncated)
-    }
-
-    /// Reads the checkpoint, or returns nil if it is missing or invalid. Without a checkpoint the
-    /// node still loads its log files, but must recover from other replicas before it counts
-    /// towards quorums.
-    private func readCheckpoint(_ log: (LogEvent) -> Void) throws(DataDirectoryError) -> Checkpoint?
-    {
-        let path = "\(directory)/\(Self.checkpointFileName)"
-        guard let bytes = try DurableFile.read(path, atMost: Self.maxCheckpointSize),
-            let checkpoint = Checkpoint(decoding: bytes, checksum: Self.checksum),
-            checkpoint.owner == owner
-        else {
-            log(
-                LogEvent(
-                    .error, "checkpoint-corrupt",
-                    [
-                        "file": .text(path),
-                        "hint": .text(
-                            "the checkpoint is missing or corrupt; deleted keys may"
-                                + " reappear if no other replica is available"),
-                    ]))
-            return nil
-        }
-        return checkpoint
-    }
-
-    private static let readBatchSize = 16
-
-    /// Loads files in parallel on all cores, because validating the records is slower than reading
-    /// them.
-    private static func read(
-        _ files: [(path: String, isCold: Bool)]
-    ) -> [Result<RecordFile?, DataDirectoryError>] {
-        let none = Result<RecordFile?, DataDirectoryError>.success(nil)
-        var results = Array(repeating: none, count: files.count)
-        results.withUnsafeMutableBufferPointer {
-            // Safe because each iteration writes only its own element.
-            nonisolated(unsafe) let slots = $0
-            DispatchQueue.concurrentPerform(iterations: files.count) { index in
-                let (path, isCold) = files[index]
-                slots[index] = Result { () throws(DataDirectoryError) in
-                    try RecordFile(path, isCold: isCold)
-                }
-            }
-        }
-        return results
-    }
-
-    private func register(_ file: RecordFile, _ serial: UInt64) throws(DataDirectoryError) {
-        let path = path(serial)
-        guard file.owner == owner else {
-            throw DataDirectoryError(
-                description: "\(path) belongs to node \(file.owner), but this node is \(owner);"
-                    + " each node needs its own data directory")
-        }
-        guard file.records.serial == serial else { throw RecordFile.corruptHeader(path) }
-        sizes[serial] = SegmentFileFormat.headerSize + file.records.segment.footprint
-    }
-
-    private func size(_ serial: UInt64) -> Int {
-        var status = stat()
-        return stat(path(serial), &status) == 0 ? Int(status.st_size) : 0
-    }
-
-    /// The kernel's boot ID, which changes when the machine reboots. Empty if unavailable.
-    static let machineBootID: [UInt8] = {
-        let text = try? DurableFile.read("/proc/sys/kernel/random/boot_id", atMost: 64)
-        return (text ?? []).filter { $0 > 0x20 }
-    }()
 }

@@ -54,12 +54,16 @@ final class DiskThread: @unchecked Sendable {
         worker?.join()
     }
 
+    /// Performs jobs until one fails. A later fsync could succeed although the failed one lost its
+    /// data, so no checkpoint or deletion may follow a failure.
     private func run() {
+        var hasFailed = false
         jobs.serve { batch in
-            for job in batch {
+            for job in batch where !hasFailed {
                 do throws(DataDirectoryError) {
                     _ = reports.post(try perform(job))
                 } catch {
+                    hasFailed = true
                     _ = reports.post(.failed(error))
                 }
             }
