@@ -66,6 +66,7 @@ extension ClusterTests {
                 try cluster.start(0)
                 try await cluster.waitReady()
                 #expect(try cluster.redis(0).call("GET", "key").text == "durable")
+                #expect(cluster.log(0).contains("\"event\":\"records-missing\""))
             }
         }
 

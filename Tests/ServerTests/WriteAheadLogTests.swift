@@ -34,4 +34,44 @@ struct WriteAheadLogTests {
             #expect(try FileManager.default.contentsOfDirectory(atPath: directory) == [name])
         }
     }
+
+    /// What happens to a directory whose checkpoint names file 1, and whose files 2 and 4 are newer.
+    enum Fault: CaseIterable {
+        case nothing, newestRemoved, newestEmptied, middleRemoved, oldestEmptied
+        case listRemoved, listEmptied, diskFailed
+    }
+
+    @Test("a killed node's log is intact only if no file was lost", arguments: Fault.allCases)
+    func lostFile(_ fault: Fault) throws {
+        try Self.withDirectory { directory in
+            let wal = try WriteAheadLog(directory: directory, owner: Self.owner, policy: .always)
+            let segment = try #require(MemorySegment(bytes: 4096))
+            #expect(wal.begin(1, segment))
+            let checkpoint = Checkpoint(
+                owner: Self.owner, wasSynced: true, isComplete: true, deadRecords: [1: []],
+                nextSerial: 2)
+            try Data(checkpoint.encoded(checksum: WriteAheadLog.checksum))
+                .write(to: URL(fileURLWithPath: wal.directory + "/checkpoint"))
+            try wal.newFiles.start()
+            #expect(wal.begin(2, segment) && wal.begin(4, segment))
+            let list = wal.directory + "/" + NewFileList.fileName
+            switch fault {
+            case .nothing: break
+            case .newestRemoved: #expect(unlink(wal.path(4)) == 0)
+            case .newestEmptied: #expect(truncate(wal.path(4), 0) == 0)
+            case .middleRemoved: #expect(unlink(wal.path(2)) == 0)
+            case .oldestEmptied: #expect(truncate(wal.path(1), 0) == 0)
+            case .listRemoved: #expect(unlink(list) == 0)
+            case .listEmptied: #expect(truncate(list, 0) == 0)
+            case .diskFailed: wal.newFiles.invalidate()
+            }
+            // A boot that stops before its first checkpoint must not hide the loss from the next.
+            for _ in 0..<2 {
+                let next = try WriteAheadLog(
+                    directory: directory, owner: Self.owner, policy: .always)
+                let persisted = try #require(try next.read(memory: nil) { _ in })
+                #expect(persisted.isIntact == (fault == .nothing))
+            }
+        }
+    }
 }

@@ -59,12 +59,18 @@ extension Server {
     func openWAL() throws(DataDirectoryError) {
         guard let wal = writeAheadLog else { return }
         nextCheckpoint = now.instant + Self.checkpointInterval
-        try wal.write(&node)
-        try wal.sync()
+        do throws(DataDirectoryError) {
+            try wal.write(&node)
+            try wal.sync()
+        } catch {
+            wal.newFiles.invalidate()
+            throw error
+        }
         let (checkpoint, freed) = makeCheckpoint(wal, isClosed: false)
         _ = try DurableFile.replaceUsingReserve(
             wal.directory, WriteAheadLog.checkpointFileName,
             with: checkpoint.encoded(checksum: WriteAheadLog.checksum), isSynced: true)
+        try wal.newFiles.start()
         for serial in freed { wal.delete(serial) }
     }
 
@@ -80,6 +86,7 @@ extension Server {
                         "the node is stopping, so that it does not acknowledge writes"
                             + " that it could lose"),
                 ]))
+        writeAheadLog?.newFiles.invalidate()
         hasDiskFailed = true
         failure = error.description
         stopDeadline = now.instant
@@ -105,13 +112,15 @@ extension Server {
                 if time > Self.slowSyncThreshold {
                     node.context.warn("disk-slow", ["sync": .duration(time)])
                 }
-            case .checkpointWritten(let noted): node.checkpointWasWritten(noted)
+            case .checkpointWritten(let metadataSequence, let nextSerial):
+                node.checkpointWasWritten(metadataSequence)
+                wal.newFiles.removeFiles(before: nextSerial)
             case .failed(let error): handleDiskFailure(error)
             }
         }
         guard !isDiskBusy, failure == nil else { return }
         wal.closeSealedFiles()
-        if node.needsCheckpoint || wal.hasTooManySealedFiles
+        if node.needsCheckpoint || wal.hasTooManySealedFiles || wal.newFiles.isLong
             || (node.wantsCheckpoint && nextCheckpoint <= now.instant)
         {
             writeCheckpoint(wal)

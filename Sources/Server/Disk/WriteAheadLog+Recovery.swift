@@ -28,8 +28,11 @@ extension WriteAheadLog {
         try Self.sync(directoryDescriptor, in: directory)
         for serial in serials where checkpoint?.isObsolete(serial) == true { unlink(path(serial)) }
         serials.removeAll { checkpoint?.isObsolete($0) == true }
-        if checkpoint?.wasCleanShutdown != true {
-            for serial in serials { try syncInheritedFile(serial) }
+        let expected = try expectedFiles(checkpoint, log)
+        // A clean shutdown synced its files. Any other file is from a startup that did not finish.
+        let isClean = checkpoint?.wasCleanShutdown == true
+        for serial in serials where !isClean || expected?.contains(serial) != true {
+            try syncInheritedFile(serial, dropsCache: isClean || expected == nil)
         }
         var segments: [PersistedSegment] = []
         var lastProgressLog = SystemClock.now().instant
@@ -44,7 +47,7 @@ extension WriteAheadLog {
             }
             for (serial, result) in zip(batch, Self.read(files)) {
                 guard let file = try result.get() else {
-                    // The file was created but never written.
+                    // The file was never written, or it was emptied and counts as missing below.
                     unlink(path(serial))
                     continue
                 }
@@ -73,8 +76,10 @@ extension WriteAheadLog {
             }
         }
         let found = Set(segments.map(\.serial))
-        let missing = checkpoint?.deadRecords.keys.filter { !found.contains($0) }.sorted() ?? []
+        let missing = expected?.subtracting(found).sorted() ?? []
         if let first = missing.first {
+            // A new file may reuse the serial number before the startup checkpoint is written.
+            newFiles.invalidate()
             log(
                 LogEvent(
                     .error, "records-missing",
@@ -89,16 +94,48 @@ extension WriteAheadLog {
         let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
         return PersistedRecords(
             segments: segments, checkpoint: checkpoint,
-            isIntact: isIntact && missing.isEmpty && !isTruncated)
+            isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated)
+    }
+
+    /// Returns the serial numbers of the files that the previous boot left, or nil if they are
+    /// unknown or that boot ended with a disk failure.
+    private func expectedFiles(
+        _ checkpoint: Checkpoint?, _ log: (LogEvent) -> Void
+    ) throws(DataDirectoryError) -> Set<UInt64>? {
+        guard let checkpoint else { return nil }
+        let named = Set(checkpoint.deadRecords.keys)
+        if checkpoint.wasCleanShutdown { return named }
+        if let listed = try newFiles.read() {
+            return named.union(listed.filter { $0 >= checkpoint.nextSerial })
+        }
+        log(
+            LogEvent(
+                .error, "records-missing",
+                [
+                    "file": .text(NewFileList.fileName),
+                    "hint": .text(
+                        "the disk failed, or the list of log files is missing or corrupt; lost"
+                            + " records will be recovered from other replicas"),
+                ]))
+        return nil
     }
 
     /// Syncs a file of the previous boot. Records that a killed process left in the page cache must
     /// be durable before the startup checkpoint marks their predecessors as dead.
-    private func syncInheritedFile(_ serial: UInt64) throws(DataDirectoryError) {
+    ///
+    /// - Parameter dropsCache: Whether to evict the file from the page cache. After a failed fsync,
+    ///   Linux keeps the unwritten pages there and treats them as written.
+    private func syncInheritedFile(_ serial: UInt64, dropsCache: Bool) throws(DataDirectoryError) {
         let descriptor = open(path(serial), O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw DataDirectoryError.system("open", path(serial)) }
         defer { close(descriptor) }
-        try Self.sync(descriptor, in: directory)
+        do throws(DataDirectoryError) {
+            try Self.sync(descriptor, in: directory)
+        } catch {
+            newFiles.invalidate()
+            throw error
+        }
+        if dropsCache { _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED) }
     }
 
     /// Reads the checkpoint, or returns nil if it is missing or invalid. Without a checkpoint the

@@ -32,6 +32,7 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
     /// Descriptor of the directory, which must be synced after a file is created.
     let directoryDescriptor: Int32
     private var hasNewFiles = false
+    let newFiles: NewFileList
     /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
     /// when to try again for that size or larger.
     private(set) var allocationFailure: (reason: String, size: Int, retryAt: Instant)?
@@ -55,6 +56,7 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
         self.directory = directory + "/records"
         self.owner = owner
         self.policy = policy
+        newFiles = NewFileList(directory: self.directory)
         if mkdir(self.directory, 0o755) != 0, errno != EEXIST {
             throw DataDirectoryError.system("create", self.directory)
         }
@@ -91,7 +93,8 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
                 || (code == EOPNOTSUPP || code == EINVAL)
                     && ftruncate(descriptor, off_t(size)) == 0,
             write(
-                RecordFile.header(serial, owner, segment.capacity), to: descriptor, at: 0)
+                RecordFile.header(serial, owner, segment.capacity), to: descriptor, at: 0),
+            newFiles.add(serial)
         else {
             if code != 0 { errno = code }
             let result = recordAllocationFailure(
@@ -200,7 +203,7 @@ final class WriteAheadLog: SegmentLog, @unchecked Sendable {
             sealed = []
         }
         return unsynced.sorted().compactMap { descriptors[$0] }
-            + (hasNewFiles ? [directoryDescriptor] : [])
+            + (hasNewFiles ? [newFiles.descriptor, directoryDescriptor].compactMap { $0 } : [])
     }
 
     /// Whether so many sealed log files (those that take no more appends) are still open that they

@@ -31,8 +31,8 @@ final class DiskThread: @unchecked Sendable {
     enum Report: Sendable {
         case synced(Duration)
         /// A checkpoint is now durable. It includes the node's metadata records (logged state other
-        /// than keys and values) up to this sequence number.
-        case checkpointWritten(metadataSequence: UInt64)
+        /// than keys and values) up to this sequence number, and the log files below `nextSerial`.
+        case checkpointWritten(metadataSequence: UInt64, nextSerial: UInt64)
         case failed(DataDirectoryError)
     }
 
@@ -86,7 +86,8 @@ final class DiskThread: @unchecked Sendable {
                 if let descriptor { close(descriptor) }
                 unlink("\(directory)/\(SegmentFileFormat.name(serial))")
             }
-            return .checkpointWritten(metadataSequence: checkpoint.metadataSequence)
+            return .checkpointWritten(
+                metadataSequence: checkpoint.metadataSequence, nextSerial: checkpoint.nextSerial)
         }
     }
 }

@@ -1,0 +1,82 @@
+import GrepvineDistCore
+
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// The list of log files that are newer than the checkpoint, stored in `records/new-files`. The
+/// checkpoint and this list together name every file that a restarting node must find (design
+/// decision 0060). Without a valid list, a node that did not shut down cleanly recovers first.
+final class NewFileList {
+    static let fileName = "new-files"
+    private static let magic = Array("GRVNEWF1".utf8)
+    private static let maxSize = 64 << 20
+
+    private let directory: String
+    private var serials: [UInt64] = []
+    /// Descriptor of the list's file. Nil until `start`, because the startup checkpoint names all
+    /// files that are created before it.
+    private(set) var descriptor: Int32?
+
+    init(directory: String) { self.directory = directory }
+
+    deinit { if let descriptor { close(descriptor) } }
+
+    private var path: String { "\(directory)/\(Self.fileName)" }
+
+    /// Whether a checkpoint should shorten the list. Within one page, a write of the list is atomic
+    /// and needs no new disk space.
+    var isLong: Bool { serials.count > 256 }
+
+    /// The magic bytes, a count, the serial numbers and a checksum.
+    var encoded: [UInt8] {
+        var bytes = ByteWriter(capacity: 16 + 8 * serials.count)
+        bytes.write(raw: Self.magic)
+        bytes.write(UInt32(serials.count))
+        for serial in serials { bytes.write(serial) }
+        bytes.write(WriteAheadLog.checksum(bytes.bytes))
+        return bytes.bytes
+    }
+
+    /// Reads the list of the previous boot. Returns nil if it is missing or corrupt.
+    func read() throws(DataDirectoryError) -> [UInt64]? {
+        guard let bytes = try DurableFile.read(path, atMost: Self.maxSize),
+            bytes.starts(with: Self.magic)
+        else { return nil }
+        var reader = ByteReader(bytes.dropFirst(Self.magic.count))
+        guard let count = reader.readUInt32(), reader.remaining >= Int(count) * 8 else {
+            return nil
+        }
+        let serials = (0..<count).compactMap { _ in reader.readUInt64() }
+        let checksum = WriteAheadLog.checksum(Array(bytes.dropLast(reader.remaining)))
+        return reader.readUInt32() == checksum ? serials : nil
+    }
+
+    /// Replaces the previous boot's list with an empty one, once the startup checkpoint is durable.
+    func start() throws(DataDirectoryError) {
+        _ = try DurableFile.replaceUsingReserve(
+            directory, Self.fileName, with: encoded, isSynced: true)
+        let file = open(path, O_WRONLY | O_CLOEXEC)
+        guard file >= 0 else { throw DataDirectoryError.system("open", path) }
+        descriptor = file
+    }
+
+    /// Adds a file and overwrites the list in place, without syncing it. Returns false on failure.
+    func add(_ serial: UInt64) -> Bool {
+        guard let descriptor else { return true }
+        serials.append(serial)
+        let bytes = encoded
+        if pwrite(descriptor, bytes, bytes.count, 0) == bytes.count { return true }
+        serials.removeLast()
+        return false
+    }
+
+    /// Forgets the files that a durable checkpoint covers.
+    func removeFiles(before nextSerial: UInt64) { serials.removeAll { $0 < nextSerial } }
+
+    /// Deletes the list, so that the next boot does not trust the log. Deleting needs no disk space
+    /// and no sync, so it is the operation most likely to succeed on a failing disk.
+    func invalidate() { unlink(path) }
+}
