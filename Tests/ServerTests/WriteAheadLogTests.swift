@@ -35,7 +35,7 @@ struct WriteAheadLogTests {
         }
     }
 
-    /// What happens to a directory whose checkpoint names file 1, and whose files 2 and 4 are newer.
+    /// A fault in a directory whose checkpoint names file 1, and whose files 2 and 4 are newer.
     enum Fault: CaseIterable {
         case nothing, newestRemoved, newestEmptied, middleRemoved, oldestEmptied
         case listRemoved, listEmptied, diskFailed
