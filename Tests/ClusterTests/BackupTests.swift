@@ -96,6 +96,11 @@ extension ClusterTests {
                 #expect(created.code == 3 && created.output.contains("queue is not in the backup"))
                 let verified = try await Self.tool(cluster, "backup", "verify", directory)
                 #expect(verified.output.contains("506 keys are valid"))
+                #expect(verified.code == 3 && verified.output.contains("backup is incomplete"))
+                try #require(try redis.call("FLUSHALL") == .ok)
+                let restored = try await Self.tool(cluster, "restore", directory, "--overwrite")
+                #expect(restored.code == 3 && restored.output.contains("backup is incomplete"))
+                #expect(try redis.call("GET", "key:7").text == "value 7")
             }
         }
 

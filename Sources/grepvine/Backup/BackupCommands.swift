@@ -95,7 +95,10 @@ extension Command {
     static let backupVerify = Command(
         "backup verify", arguments: "DIRECTORY", arity: 1...1,
         summary: "Verify every checksum of a backup.",
-        details: ["Exit code 1 means that data is corrupt or missing."]
+        details: [
+            "Exit code 1 means that data is corrupt or missing. Exit code 3 means that the data"
+                + " is valid, but that `backup create` marked the backup incomplete."
+        ]
     ) { invocation in
         let directory = invocation.path
         let (manifest, reports) = try withCommandError { () throws(DataDirectoryError) in
@@ -115,13 +118,14 @@ extension Command {
                     "grepvine: \(report.path) is corrupt at offset \(range.lowerBound)")
             }
         }
+        if let warning = manifest.incompleteWarning { invocation.console.printMessage(warning) }
         guard keys == manifest.keys, reports.allSatisfy(\.corruptRanges.isEmpty) else {
             let (found, all) = (BenchReport.grouped(keys), BenchReport.grouped(manifest.keys))
             invocation.console.printMessage("grepvine: \(found) of \(all) keys are valid")
             return .negative
         }
         invocation.console.output.write("all \(BenchReport.grouped(keys)) keys are valid\n")
-        return .success
+        return manifest.missing == 0 ? .success : .partial
     }
 
     static let backupList = Command(
@@ -158,6 +162,16 @@ struct ReadBatchSizer {
 
     mutating func adjust(bytes: Int) {
         size = bytes > Self.maxBytes ? max(1, size / 2) : min(4096, size * 2)
+    }
+}
+
+extension BackupManifest {
+    /// The message that `backup verify` and `restore` print, or nil if the backup is complete.
+    var incompleteWarning: String? {
+        guard missing > 0 else { return nil }
+        return "grepvine: the backup is incomplete: \(BenchReport.grouped(missing)) of"
+            + " \(BenchReport.grouped(Partition.count)) partitions could not be read in full when"
+            + " it was created"
     }
 }
 

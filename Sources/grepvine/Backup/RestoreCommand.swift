@@ -11,8 +11,8 @@ extension Command {
         summary: "Restore a backup into a running cluster.",
         details: [
             "The cluster must be empty unless --overwrite is given. Keys that have"
-                + " expired since the backup are skipped. Exit code 3 means that some keys are"
-                + " corrupt in the backup or could not be written."
+                + " expired since the backup are skipped. Exit code 3 means that the backup is"
+                + " incomplete, or that some keys are corrupt in it or could not be written."
         ]
     ) { invocation in
         let directory = invocation.path
@@ -80,12 +80,14 @@ private struct RestoreRun {
                 "grepvine: \(BenchReport.grouped(count)) of \(BenchReport.grouped(all))"
                     + " keys are corrupt in the backup")
         }
+        if let warning = manifest.incompleteWarning { console.printMessage(warning) }
+        let source = manifest.missing == 0 ? "" : ", from an incomplete backup"
         console.output.write(
             "restored \(BenchReport.grouped(progress.itemCount)) keys"
                 + " (\(ByteSizeFormat.approximate(progress.bytes))),"
                 + " \(BenchReport.grouped(expired))"
-                + " expired, \(BenchReport.grouped(missing)) missing\n")
-        return missing == 0 ? .success : .partial
+                + " expired, \(BenchReport.grouped(missing)) missing\(source)\n")
+        return missing == 0 && manifest.missing == 0 ? .success : .partial
     }
 
     private mutating func restore(_ path: String, _ client: Client) async throws {
