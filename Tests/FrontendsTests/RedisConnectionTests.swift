@@ -62,6 +62,7 @@ struct RedisConnectionTests {
             ("SCAN 0 COUNT 0", "ERR value is not an integer"), ("SCAN 0 LIKE", "ERR syntax error"),
             ("CONSISTENCY MOST", "ERR syntax error, expected CONSISTENCY"), ("HELLO 4", "NOPROTO"),
             ("HELLO 3 AUTH a b", "WRONGPASS"), ("AUTH secret", "ERR AUTH"),
+            ("AUTH nobody secret", "WRONGPASS"), ("AUTH default a b", "ERR syntax error"),
             ("CONFIG SET a b", "ERR Unknown option"),
             ("CLUSTER MEET", "ERR unknown subcommand"), ("CLIENT KILL", "ERR unknown subcommand"),
             ("NONSENSE a b", "ERR unknown command 'NONSENSE', with args beginning with: 'a' 'b'"),

@@ -63,17 +63,21 @@ enum ConnectionCommands {
     private static func auth(
         _ client: RedisCommandContext, _ arguments: RESPArguments, output: inout IOBuffer
     ) {
-        let isDefault = arguments.count == 3 && String(argument: arguments[1]) == "default"
         client.reply(&output) {
-            if isDefault {
-                $0.appendOK()
-            } else {
+            switch arguments.count {
+            case 2:
                 $0.appendError(
                     "ERR AUTH <password> called without any password configured for the default"
                         + " user. Are you sure your configuration is correct?")
+            case 3 where String(argument: arguments[1]) == "default": $0.appendOK()
+            case 3: $0.appendError(unknownUserError)
+            default: $0.appendError(RESPArgumentError.syntax.text)
             }
         }
     }
+
+    private static let unknownUserError =
+        "WRONGPASS invalid username-password pair or user is disabled."
 
     private static func reset(
         _ client: RedisCommandContext, node: inout Node, output: inout IOBuffer
@@ -136,10 +140,7 @@ enum ConnectionCommands {
                 && String(argument: arguments[index + 1]) == "default":
                 index += 3
             case "AUTH" where index + 2 < arguments.count:
-                return client.reply(&output) {
-                    $0.appendError(
-                        "WRONGPASS invalid username-password pair or user is disabled.")
-                }
+                return client.reply(&output) { $0.appendError(unknownUserError) }
             default:
                 return client.reply(&output) {
                     $0.appendError(
