@@ -186,7 +186,11 @@ extension AtomicCommand {
     static func fields(
         _ value: StoredValue?, _ context: Context
     ) throws(CommandFailure) -> [CollectionElement] {
-        let fields = try elements(value, .hash)
+        unexpired(try elements(value, .hash), context)
+    }
+
+    static func unexpired(_ fields: [CollectionElement], _ context: Context) -> [CollectionElement]
+    {
         let isExpired = { (field: CollectionElement) in
             field.expiry.map { $0 <= context.now } ?? false
         }
@@ -250,9 +254,7 @@ extension AtomicCommand {
         _ value: inout StoredValue?, _ arguments: CommandArguments, _ unit: String,
         _ context: Context
     ) throws(CommandFailure) -> CommandReply {
-        guard let time = ExpiryArgument.time(unit, try arguments.integer(1), context.now) else {
-            throw CommandFailure(text: "ERR invalid expire time in '\(arguments.name)' command")
-        }
+        let time = try fieldExpiry(unit, arguments, at: 1, context)
         let condition = try arguments.option(2)
         let hasCondition = ["NX", "XX", "GT", "LT"].contains(condition)
         var fields = try fields(value, context)
@@ -271,8 +273,7 @@ extension AtomicCommand {
             fields[position].expiry = time
             return time <= context.now ? 2 : 1
         }
-        fields.removeAll { $0.expiry.map { $0 <= context.now } ?? false }
-        if value != nil { store(fields, .hash, in: &value) }
+        if value != nil { store(unexpired(fields, context), .hash, in: &value) }
         return replies
     }
 }

@@ -17,8 +17,7 @@ extension AtomicCommand {
                 case "KEEPTTL": keepsTTL = true
                 case "EX", "PX", "EXAT", "PXAT":
                     index += 1
-                    expiry = try ExpiryArgument.time(
-                        option, try arguments.integer(index), context.now, command: arguments.name)
+                    expiry = try fieldExpiry(option, arguments, at: index, context)
                 default: throw .syntax
                 }
                 index += 1
@@ -44,7 +43,7 @@ extension AtomicCommand {
                     fields.append(CollectionElement(name, text, expiry: newExpiry))
                 }
             }
-            store(fields, .hash, in: &value)
+            store(unexpired(fields, context), .hash, in: &value)
             return .flag(true)
         },
         .writes(
@@ -60,8 +59,7 @@ extension AtomicCommand {
             case "PERSIST": index = 2
             case "EX", "PX", "EXAT", "PXAT":
                 index = 3
-                expiry = try ExpiryArgument.time(
-                    option, try arguments.integer(2), context.now, command: arguments.name)
+                expiry = try fieldExpiry(option, arguments, at: 2, context)
             default: throw .syntax
             }
             let names = try fieldArguments(arguments, index)
@@ -70,7 +68,7 @@ extension AtomicCommand {
             let replies = found.map { reply($0.map { fields[$0] }) }
             if index > 1, value != nil {
                 for position in found.compactMap(\.self) { fields[position].expiry = expiry }
-                store(fields, .hash, in: &value)
+                store(unexpired(fields, context), .hash, in: &value)
             }
             return .array(replies)
         },
@@ -89,6 +87,18 @@ extension AtomicCommand {
             return .array(replies)
         },
     ]
+
+    /// Parses the time argument of a field's expiry. Unlike a key's, it may be 0, which deletes the
+    /// field.
+    static func fieldExpiry(
+        _ unit: String, _ arguments: CommandArguments, at index: Int, _ context: Context
+    ) throws(CommandFailure) -> WallTime {
+        let number = try arguments.integer(index)
+        guard number >= 0, let time = ExpiryArgument.time(unit, number, context.now) else {
+            throw CommandFailure(text: "ERR invalid expire time in '\(arguments.name)' command")
+        }
+        return time
+    }
 
     /// Returns the arguments after `FIELDS NUMFIELDS` at index `start`, and checks that their
     /// number matches.
