@@ -33,6 +33,25 @@ struct RESPToolTests {
         #expect(try client.value("COMMAND LIST FILTERBY MODULE json").elements?.isEmpty == true)
     }
 
+    @Test(
+        "COMMAND INFO reports the same ACL categories as Valkey",
+        arguments: [
+            ("get", "fast read string"), ("set", "slow string write"),
+            ("flushall", "dangerous keyspace slow write"), ("keys", "dangerous keyspace read slow"),
+            ("eval", "scripting slow"), ("publish", "fast pubsub"), ("subscribe", "pubsub slow"),
+            ("asking", "connection fast"), ("multi", "fast transaction"),
+            ("exec", "slow transaction"), ("blpop", "blocking list slow write"),
+            ("bzpopmin", "blocking fast sortedset write"),
+            ("sort_ro", "dangerous list read set slow sortedset"),
+            ("monitor", "admin dangerous slow"), ("wait", "blocking connection slow"),
+            ("config", "slow"),
+        ])
+    func categories(_ name: String, _ expected: String) throws {
+        let info = try TestRedisClient(TestNode()).value("COMMAND INFO \(name)").elements?.first
+        let categories = info?.elements?[6].elements?.compactMap(\.text).sorted()
+        #expect(categories == expected.split(separator: " ").map { "@\($0)" })
+    }
+
     @Test("every HELP subcommand that an error message mentions exists")
     func help() throws {
         let client = TestRedisClient(TestNode())

@@ -97,17 +97,4 @@ struct RESPCommandSpec: Sendable {
         if keys.movable != .none { flags.append("movablekeys") }
         return flags
     }
-
-    /// The command's ACL categories, without the leading `@`.
-    var categories: [String] {
-        let kind = isWrite ? "write" : "read"
-        switch group {
-        case "generic": return ["keyspace", kind]
-        case "string", "bitmap", "hash", "list", "set", "sortedset", "stream", "geo",
-            "hyperloglog":
-            return [group, kind]
-        case "connection": return ["connection", "fast"]
-        default: return ["slow"]
-        }
-    }
 }
