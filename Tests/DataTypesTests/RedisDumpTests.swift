@@ -13,12 +13,22 @@ struct RedisDumpTests {
     }
 
     private static func decode(_ bytes: [UInt8]) -> String? {
-        RedisDump.decode(bytes, maxSize: 1 << 20).map {
+        (try? RedisDump.decode(bytes, maxSize: 1 << 20)).map {
             "\($0.contentType.redisName) \(String(decoding: $0.bytes, as: UTF8.self))"
         }
     }
 
-    /// DUMP replies from Valkey 9.1 in hexadecimal, each with its decoded type and value.
+    private static func error(_ bytes: [UInt8], maxSize: Int = 1000) -> RedisDump.DecodingError? {
+        do throws(RedisDump.DecodingError) {
+            _ = try RedisDump.decode(bytes, maxSize: maxSize)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    /// DUMP replies in hexadecimal, each with its decoded type and value. The last is from Redis
+    /// 8.8, and the others are from Valkey 9.1.
     private static let dumps: [(dump: String, value: String)] = [
         ("000568656c6c6f5000ac5816e7fb6647fe", "string hello"),
         ("00c1d2045000cfadc130dad03b19", "string 1234"),
@@ -41,9 +51,14 @@ struct RedisDumpTests {
             "16020166017600204aa9d1010000016ec00cffffffffffffffff5000331f0780de6208de",
             "hash f\tv\t2000000000000\nn\t12\n"
         ),
+        (
+            "1900d8c32cbb0300001d1d00000006008161020101f400d8c32cbb0300000981620202010001ff0e00"
+                + "fc8995e33a83163c",
+            "hash a\t1\t4102444800000\nb\t2\n"
+        ),
     ]
 
-    @Test("payloads dumped by Valkey are decoded", arguments: dumps)
+    @Test("payloads dumped by Valkey and Redis are decoded", arguments: dumps)
     func reads(_ dump: String, _ value: String) {
         #expect(Self.decode(Self.bytes(dump)) == value)
     }
@@ -65,6 +80,23 @@ struct RedisDumpTests {
         #expect(Self.decode(Self.withFooter([14, 1, 19] + list)) == "list a\n5\n-5\n")
     }
 
+    @Test("the field expiries of a large Redis hash are relative to the earliest one")
+    func relativeExpiries() {
+        let payload = Self.withFooter(
+            Self.bytes("18e803000000000000030101610131000162013206016301" + "33"))
+        #expect(Self.decode(payload) == "hash a\t1\t1000\nb\t2\nc\t3\t1005\n")
+        var value: StoredValue?
+        let context = AtomicCommand.Context(now: WallTime(milliseconds: 1002), maxValueSize: 1000)
+        _ = AtomicCommand([Array("restore".utf8), [48], payload]).apply(to: &value, context)
+        #expect(value?.bytes == Array("b\t2\nc\t3\t1005\n".utf8))
+    }
+
+    @Test("an unsupported type and malformed content have their own errors")
+    func reasons() {
+        #expect(Self.error(Self.withFooter([21, 0])) == .unsupportedType(21))
+        #expect(Self.error(Self.withFooter([0, 5, 0x61])) == .malformed)
+    }
+
     @Test("every type except streams round-trips through a dump")
     func roundTrips() throws {
         let values = [
@@ -76,7 +108,7 @@ struct RedisDumpTests {
         ]
         for value in values {
             let dump = try #require(RedisDump.encoded(value))
-            #expect(RedisDump.decode(dump, maxSize: 1000) == value)
+            #expect(try RedisDump.decode(dump, maxSize: 1000) == value)
         }
         #expect(RedisDump.encoded(StoredValue([], .stream)) == nil)
     }
@@ -87,7 +119,8 @@ struct RedisDumpTests {
         for (dump, _) in Self.dumps {
             let content = Array(Self.bytes(dump).dropLast(10))
             for count in 1..<content.count {
-                _ = RedisDump.decode(Self.withFooter(Array(content.prefix(count))), maxSize: 1000)
+                _ = try? RedisDump.decode(
+                    Self.withFooter(Array(content.prefix(count))), maxSize: 1000)
             }
             for _ in 0..<2_000 {
                 var changed = content
@@ -95,14 +128,14 @@ struct RedisDumpTests {
                     let index = Int.random(in: changed.indices, using: &generator)
                     changed[index] = UInt8.random(in: 0...255, using: &generator)
                 }
-                let value = RedisDump.decode(Self.withFooter(changed), maxSize: 1000)
+                let value = try? RedisDump.decode(Self.withFooter(changed), maxSize: 1000)
                 #expect(value?.bytes.count ?? 0 <= 1000)
             }
             var broken = Self.bytes(dump)
             broken[broken.count - 1] ^= 1
-            #expect(RedisDump.decode(broken, maxSize: 1000) == nil)
+            #expect(Self.error(broken) == .wrongChecksum)
         }
-        #expect(RedisDump.decode(Self.bytes(Self.dumps[2].dump), maxSize: 100) == nil)
+        #expect(Self.error(Self.bytes(Self.dumps[2].dump), maxSize: 100) == .tooLarge(limit: 100))
     }
 
     @Test("RESTORE overwrites only with REPLACE and can set an expiry")

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Encodes and decodes the payloads of DUMP and RESTORE in Redis's RDB format, so that values can
 /// be moved to and from Redis or Valkey. Decoding accepts untrusted input: it returns a value or
-/// nil, and rejects any string or result larger than `maxSize`.
+/// throws, and rejects any result larger than `maxSize`.
 ///
 /// The format was derived from the files that Redis and Valkey write.
 struct RedisDump {
@@ -23,7 +23,34 @@ struct RedisDump {
         case sortedSetOfListpack = 17
         case quicklistOfListpacks = 18
         case setOfListpack = 20
+        /// Valkey's hash with field expiry.
         case hashWithExpiries = 22
+        /// Redis's hash with field expiry. Times are relative to the earliest one.
+        case hashWithRelativeExpiries = 24
+        /// Redis's small hash with field expiry: a listpack of field, value and time.
+        case hashOfListpackWithExpiries = 25
+    }
+
+    /// The reason why a payload was rejected.
+    enum DecodingError: Error, Equatable {
+        case wrongChecksum
+        case unsupportedType(UInt8)
+        case malformed
+        case tooLarge(limit: Int)
+
+        /// The error reply of RESTORE. Migration tools recognise Redis's wording of the first and
+        /// third.
+        var text: String {
+            switch self {
+            case .wrongChecksum: "ERR DUMP payload version or checksum are wrong"
+            case .unsupportedType(let code):
+                "ERR DUMP payload has RDB type \(code), which is not supported"
+            case .malformed: "ERR Bad data format"
+            case .tooLarge(let limit):
+                "ERR the restored value would exceed the limit of \(limit) bytes"
+                    + " (max-value-size); nothing was written"
+            }
+        }
     }
 
     /// The RDB version written into DUMP payloads. It has every encoding that is written here, and
@@ -32,6 +59,7 @@ struct RedisDump {
 
     private var reader: ByteReader
     private let maxSize: Int
+    private var isTooLarge = false
 
     private init(_ bytes: ArraySlice<UInt8>, maxSize: Int) {
         reader = ByteReader(bytes)
@@ -86,18 +114,18 @@ struct RedisDump {
         bytes.write(raw: text)
     }
 
-    /// Decodes a DUMP payload. Returns nil if it is corrupt, of an unsupported type, or larger than
-    /// `maxSize`.
-    static func decode(_ bytes: [UInt8], maxSize: Int) -> StoredValue? {
-        guard bytes.count > 10 else { return nil }
+    /// Decodes a DUMP payload into a value of at most `maxSize` bytes.
+    static func decode(_ bytes: [UInt8], maxSize: Int) throws(DecodingError) -> StoredValue {
         var trailer = ByteReader(bytes.suffix(8))
-        guard trailer.readUInt64() == CRC64.checksum(bytes.dropLast(8)),
-            let kind = ObjectType(rawValue: bytes[0])
-        else { return nil }
+        guard bytes.count > 10, trailer.readUInt64() == CRC64.checksum(bytes.dropLast(8)) else {
+            throw .wrongChecksum
+        }
+        guard let kind = ObjectType(rawValue: bytes[0]) else { throw .unsupportedType(bytes[0]) }
         var dump = RedisDump(bytes[1..<bytes.count - 10], maxSize: maxSize)
-        guard let value = dump.value(kind), dump.reader.remaining == 0,
-            value.bytes.count <= maxSize
-        else { return nil }
+        guard let value = dump.value(kind), dump.reader.remaining == 0 else {
+            throw dump.isTooLarge ? .tooLarge(limit: maxSize) : .malformed
+        }
+        guard value.bytes.count <= maxSize else { throw .tooLarge(limit: maxSize) }
         return value
     }
 
@@ -107,6 +135,8 @@ struct RedisDump {
         case .list: return strings().flatMap { collection($0.map { CollectionElement($0) }, .list) }
         case .set: return strings().flatMap { collection($0.map { CollectionElement($0) }, .set) }
         case .hash, .hashWithExpiries, .sortedSet: return pairs(kind)
+        case .hashWithRelativeExpiries: return hashWithRelativeExpiries()
+        case .hashOfListpackWithExpiries: return packedHashWithExpiries()
         case .intset:
             return string().flatMap(Self.integers).flatMap {
                 collection($0.map { CollectionElement($0) }, .set)
@@ -170,6 +200,40 @@ struct RedisDump {
             elements.append(element)
         }
         return collection(elements, kind == .sortedSet ? .sortedSet : .hash)
+    }
+
+    /// Decodes the earliest expiry and then the fields. Each begins with its expiry's offset from
+    /// the earliest plus 1, or with 0 if it has no expiry.
+    private mutating func hashWithRelativeExpiries() -> StoredValue? {
+        guard let earliest = reader.readUInt64().flatMap({ Int64(exactly: $0) }),
+            let count = length()
+        else { return nil }
+        var fields: [CollectionElement] = []
+        for _ in 0..<count {
+            guard let offset = length(), let name = string(), let value = string() else {
+                return nil
+            }
+            let (time, overflow) = earliest.addingReportingOverflow(Int64(offset) - 1)
+            guard !overflow else { return nil }
+            let expiry = offset == 0 ? nil : WallTime(milliseconds: time)
+            fields.append(CollectionElement(name, value, expiry: expiry))
+        }
+        return collection(fields, .hash)
+    }
+
+    /// Decodes the earliest expiry, which is not needed, and then a listpack in which a field
+    /// without an expiry has the time 0.
+    private mutating func packedHashWithExpiries() -> StoredValue? {
+        guard reader.readUInt64() != nil, let parts = string().flatMap(Listpack.elements),
+            parts.count % 3 == 0
+        else { return nil }
+        var fields: [CollectionElement] = []
+        for index in stride(from: 0, to: parts.count, by: 3) {
+            guard let time = Int64(decimal: parts[index + 2]), time >= 0 else { return nil }
+            let expiry = time == 0 ? nil : WallTime(milliseconds: time)
+            fields.append(CollectionElement(parts[index], parts[index + 1], expiry: expiry))
+        }
+        return collection(fields, .hash)
     }
 
     private mutating func packed(
@@ -243,201 +307,18 @@ struct RedisDump {
     private mutating func string() -> [UInt8]? {
         switch lengthPrefix() {
         case .count(let count)?:
-            return count <= maxSize ? reader.read(count: count).map { Array($0) } : nil
+            return count <= reader.remaining ? reader.read(count: count).map { Array($0) } : nil
         case .specialEncoding(0)?: return reader.integer(bytes: 1)
         case .specialEncoding(1)?: return reader.integer(bytes: 2)
         case .specialEncoding(2)?: return reader.integer(bytes: 4)
         case .specialEncoding(3)?:
-            guard let compressed = length(), let count = length(), count <= maxSize,
+            guard let compressed = length(), let count = length(), compressed <= reader.remaining,
                 let bytes = reader.read(count: compressed)
             else { return nil }
+            isTooLarge = count > maxSize
+            guard !isTooLarge else { return nil }
             return LZF.decompress(bytes, to: count)
         default: return nil
         }
     }
-}
-
-extension ByteReader {
-    /// Reads a signed little-endian integer of `count` bytes and returns it as decimal text.
-    fileprivate mutating func integer(bytes count: Int) -> [UInt8]? {
-        guard let bytes = read(count: count) else { return nil }
-        let bits = bytes.reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        let unused = UInt64(64 - 8 * count)
-        return Array(String(Int64(bitPattern: bits << unused) >> Int64(unused)).utf8)
-    }
-}
-
-/// Decodes a listpack, Redis's compact encoding for small collections, in which each entry ends
-/// with its own length.
-private enum Listpack {
-    static func elements(_ bytes: [UInt8]) -> [[UInt8]]? {
-        var reader = ByteReader(bytes)
-        guard reader.readUInt32() == UInt32(clamping: bytes.count), reader.readUInt16() != nil
-        else { return nil }
-        var elements: [[UInt8]] = []
-        while let code = reader.readUInt8() {
-            guard code != 0xff else { return reader.remaining == 0 ? elements : nil }
-            let before = reader.remaining + 1
-            guard let element = element(code, &reader) else { return nil }
-            elements.append(element)
-            let size = before - reader.remaining
-            let lengths = [127, 16_383, 2_097_151, 268_435_455].count { size > $0 } + 1
-            guard reader.read(count: lengths) != nil else { return nil }
-        }
-        return nil
-    }
-
-    private static func element(_ code: UInt8, _ reader: inout ByteReader) -> [UInt8]? {
-        switch code {
-        case 0..<0x80: return Array(String(code).utf8)
-        case 0x80..<0xc0: return reader.read(count: Int(code & 63)).map { Array($0) }
-        case 0xc0..<0xe0:
-            guard let low = reader.readUInt8() else { return nil }
-            let number = Int(code & 31) << 8 | Int(low)
-            return Array(String(number < 4096 ? number : number - 8192).utf8)
-        case 0xe0..<0xf0:
-            guard let low = reader.readUInt8() else { return nil }
-            return reader.read(count: Int(code & 15) << 8 | Int(low)).map { Array($0) }
-        case 0xf0:
-            return reader.readUInt32().flatMap { reader.read(count: Int($0)) }.map { Array($0) }
-        case 0xf1...0xf4: return reader.integer(bytes: [2, 3, 4, 8][Int(code - 0xf1)])
-        default: return nil
-        }
-    }
-}
-
-/// Decodes a ziplist, the compact encoding of older Redis versions, in which each entry begins with
-/// the length of the previous one.
-private enum Ziplist {
-    static func elements(_ bytes: [UInt8]) -> [[UInt8]]? {
-        var reader = ByteReader(bytes)
-        guard reader.readUInt32() == UInt32(clamping: bytes.count), reader.readUInt32() != nil,
-            reader.readUInt16() != nil
-        else { return nil }
-        var elements: [[UInt8]] = []
-        while let previousLength = reader.readUInt8() {
-            guard previousLength != 0xff else { return reader.remaining == 0 ? elements : nil }
-            if previousLength == 0xfe, reader.readUInt32() == nil { return nil }
-            guard let code = reader.readUInt8(), let element = element(code, &reader) else {
-                return nil
-            }
-            elements.append(element)
-        }
-        return nil
-    }
-
-    private static func element(_ code: UInt8, _ reader: inout ByteReader) -> [UInt8]? {
-        switch code {
-        case 0..<0x40: return reader.read(count: Int(code)).map { Array($0) }
-        case 0x40..<0x80:
-            guard let low = reader.readUInt8() else { return nil }
-            return reader.read(count: Int(code & 63) << 8 | Int(low)).map { Array($0) }
-        case 0x80:
-            return reader.readUInt32().flatMap { reader.read(count: Int($0.byteSwapped)) }
-                .map { Array($0) }
-        case 0xc0: return reader.integer(bytes: 2)
-        case 0xd0: return reader.integer(bytes: 4)
-        case 0xe0: return reader.integer(bytes: 8)
-        case 0xf0: return reader.integer(bytes: 3)
-        case 0xfe: return reader.integer(bytes: 1)
-        case 0xf1...0xfd: return Array(String(code & 15 - 1).utf8)
-        default: return nil
-        }
-    }
-}
-
-/// Decompresses LZF, which RDB uses for long strings.
-private enum LZF {
-    static func decompress(_ bytes: ArraySlice<UInt8>, to count: Int) -> [UInt8]? {
-        var reader = ByteReader(bytes)
-        var text: [UInt8] = []
-        while let code = reader.readUInt8() {
-            if code < 32 {
-                guard let run = reader.read(count: Int(code) + 1) else { return nil }
-                text += run
-            } else {
-                var length = Int(code >> 5)
-                if length == 7 {
-                    guard let more = reader.readUInt8() else { return nil }
-                    length += Int(more)
-                }
-                guard let low = reader.readUInt8() else { return nil }
-                let start = text.count - (Int(code & 31) << 8 | Int(low)) - 1
-                guard start >= 0 else { return nil }
-                for index in start..<start + length + 2 { text.append(text[index]) }
-            }
-            guard text.count <= count else { return nil }
-        }
-        return text.count == count ? text : nil
-    }
-}
-
-/// The reflected CRC-64 with the Jones polynomial, as used by Redis.
-enum CRC64 {
-    private static let table: [UInt64] = (0..<256).map { byte in
-        (0..<8).reduce(UInt64(byte)) { crc, _ in
-            crc & 1 == 1 ? crc >> 1 ^ 0x95ac_9329_ac4b_c9b5 : crc >> 1
-        }
-    }
-
-    static func checksum(_ bytes: ArraySlice<UInt8>) -> UInt64 {
-        bytes.reduce(0) { crc, byte in table[Int(UInt8(truncatingIfNeeded: crc) ^ byte)] ^ crc >> 8
-        }
-    }
-}
-
-extension AtomicCommand {
-    static let dumpCommands: [CommandDefinition] = [
-        .reads("dump", 2, "generic", "Returns the value of a key serialised in RDB format.") {
-            (value, _, _) throws(CommandFailure) in
-            guard let value else { return .null }
-            guard let dump = RedisDump.encoded(value) else {
-                throw CommandFailure(text: "ERR streams cannot be dumped")
-            }
-            return .bytes(dump)
-        },
-        .writes(
-            "restore", -4, "generic", "Creates a key from a value serialised by DUMP."
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            let ttl = try arguments.integer(1)
-            guard ttl >= 0 else {
-                throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
-            }
-            var (isReplacing, isAbsolute) = (false, false)
-            var index = 3
-            while index < arguments.count {
-                switch try arguments.option(index) {
-                case "REPLACE": isReplacing = true
-                case "ABSTTL": isAbsolute = true
-                // These eviction hints are validated and ignored.
-                case "IDLETIME", "FREQ":
-                    index += 1
-                    guard try arguments.integer(index) >= 0 else { throw .syntax }
-                default: throw .syntax
-                }
-                index += 1
-            }
-            guard value == nil || isReplacing else {
-                throw CommandFailure(text: "BUSYKEY Target key name already exists.")
-            }
-            guard var restored = RedisDump.decode(try arguments[2], maxSize: context.maxValueSize)
-            else {
-                throw CommandFailure(
-                    text: "ERR DUMP payload version or checksum are wrong, or its type is"
-                        + " not supported")
-            }
-            if ttl > 0 {
-                let time = isAbsolute ? 0 : context.now.milliseconds
-                let (sum, overflow) = time.addingReportingOverflow(ttl)
-                guard !overflow else {
-                    throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
-                }
-                restored.expiry = WallTime(milliseconds: sum)
-            }
-            let isExpired = restored.expiry.map { $0 <= context.now } ?? false
-            value = isExpired ? nil : restored
-            return .ok
-        },
-    ]
 }
