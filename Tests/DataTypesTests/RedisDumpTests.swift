@@ -97,6 +97,15 @@ struct RedisDumpTests {
         #expect(Self.error(Self.withFooter([0, 5, 0x61])) == .malformed)
     }
 
+    @Test("decompression stops once all strings together exceed the size limit")
+    func totalExpansion() {
+        // The list claims 60 elements but has 20, so decoding to the end finds it malformed.
+        let compressed = Array(Self.bytes(Self.dumps[2].dump).dropFirst().dropLast(10))
+        let payload = Self.withFooter([1, 60] + repeatElement(compressed, count: 20).joined())
+        #expect(Self.error(payload, maxSize: 1000) == .tooLarge(limit: 1000))
+        #expect(Self.error(payload, maxSize: 10_000) == .malformed)
+    }
+
     @Test("every type except streams round-trips through a dump")
     func roundTrips() throws {
         let values = [

@@ -59,6 +59,8 @@ struct RedisDump {
 
     private var reader: ByteReader
     private let maxSize: Int
+    /// The total size of the strings decompressed so far, in bytes.
+    private var decompressedSize = 0
     private var isTooLarge = false
 
     private init(_ bytes: ArraySlice<UInt8>, maxSize: Int) {
@@ -315,8 +317,10 @@ struct RedisDump {
             guard let compressed = length(), let count = length(), compressed <= reader.remaining,
                 let bytes = reader.read(count: compressed)
             else { return nil }
-            isTooLarge = count > maxSize
+            // A listpack can take up to twice as many bytes as the text of its elements.
+            isTooLarge = count / 2 > maxSize - decompressedSize / 2
             guard !isTooLarge else { return nil }
+            decompressedSize += count
             return LZF.decompress(bytes, to: count)
         default: return nil
         }
