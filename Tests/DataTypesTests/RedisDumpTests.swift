@@ -147,14 +147,16 @@ struct RedisDumpTests {
         #expect(Self.error(Self.bytes(Self.dumps[2].dump), maxSize: 100) == .tooLarge(limit: 100))
     }
 
-    @Test("RESTORE overwrites only with REPLACE and can set an expiry")
-    func restore() {
+    @Test(
+        "RESTORE overwrites only with REPLACE and can set an expiry",
+        arguments: ["restore", "restore-asking"])
+    func restore(command: String) {
         let dump = Self.bytes(Self.dumps[0].dump)
         let context = AtomicCommand.Context(now: WallTime(milliseconds: 50), maxValueSize: 1000)
         func restore(_ value: inout StoredValue?, _ arguments: String...) -> String {
             let ttl = Array(arguments[0].utf8)
             let options = arguments.dropFirst().map { Array($0.utf8) }
-            let restore = AtomicCommand([Array("restore".utf8), ttl, dump] + options)
+            let restore = AtomicCommand([Array(command.utf8), ttl, dump] + options)
             return restore.apply(to: &value, context).text()
         }
         var value: StoredValue?

@@ -11,51 +11,56 @@ extension AtomicCommand {
             return .bytes(dump)
         },
         .writes(
-            "restore", -4, "generic", "Creates a key from a value serialised by DUMP."
-        ) {
-            (value, arguments, context) throws(CommandFailure) in
-            let ttl = try arguments.integer(1)
-            guard ttl >= 0 else {
+            "restore", -4, "generic", "Creates a key from a value serialised by DUMP.", restore),
+        .writes(
+            "restore-asking", -4, "generic",
+            "Same as RESTORE. MIGRATE sends it from a server in cluster mode.", restore),
+    ]
+
+    /// Implements `RESTORE key TTL PAYLOAD [REPLACE] [ABSTTL] [IDLETIME N] [FREQ N]`.
+    private static let restore: Handler = {
+        (value, arguments, context) throws(CommandFailure) in
+        let ttl = try arguments.integer(1)
+        guard ttl >= 0 else {
+            throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
+        }
+        var (isReplacing, isAbsolute) = (false, false)
+        var index = 3
+        while index < arguments.count {
+            switch try arguments.option(index) {
+            case "REPLACE": isReplacing = true
+            case "ABSTTL": isAbsolute = true
+            // These eviction hints are validated and ignored.
+            case "IDLETIME", "FREQ":
+                index += 1
+                guard try arguments.integer(index) >= 0 else { throw .syntax }
+            default: throw .syntax
+            }
+            index += 1
+        }
+        guard value == nil || isReplacing else {
+            throw CommandFailure(text: "BUSYKEY Target key name already exists.")
+        }
+        var restored: StoredValue?
+        let payload = try arguments[2]
+        do throws(RedisDump.DecodingError) {
+            restored = try RedisDump.decode(payload, maxSize: context.maxValueSize)
+        } catch {
+            throw CommandFailure(text: error.text)
+        }
+        if restored?.contentType == .hash {
+            store(try fields(restored, context), .hash, in: &restored)
+        }
+        if ttl > 0 {
+            let time = isAbsolute ? 0 : context.now.milliseconds
+            let (sum, overflow) = time.addingReportingOverflow(ttl)
+            guard !overflow else {
                 throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
             }
-            var (isReplacing, isAbsolute) = (false, false)
-            var index = 3
-            while index < arguments.count {
-                switch try arguments.option(index) {
-                case "REPLACE": isReplacing = true
-                case "ABSTTL": isAbsolute = true
-                // These eviction hints are validated and ignored.
-                case "IDLETIME", "FREQ":
-                    index += 1
-                    guard try arguments.integer(index) >= 0 else { throw .syntax }
-                default: throw .syntax
-                }
-                index += 1
-            }
-            guard value == nil || isReplacing else {
-                throw CommandFailure(text: "BUSYKEY Target key name already exists.")
-            }
-            var restored: StoredValue?
-            let payload = try arguments[2]
-            do throws(RedisDump.DecodingError) {
-                restored = try RedisDump.decode(payload, maxSize: context.maxValueSize)
-            } catch {
-                throw CommandFailure(text: error.text)
-            }
-            if restored?.contentType == .hash {
-                store(try fields(restored, context), .hash, in: &restored)
-            }
-            if ttl > 0 {
-                let time = isAbsolute ? 0 : context.now.milliseconds
-                let (sum, overflow) = time.addingReportingOverflow(ttl)
-                guard !overflow else {
-                    throw CommandFailure(text: "ERR Invalid TTL value, must be >= 0")
-                }
-                restored?.expiry = WallTime(milliseconds: sum)
-            }
-            let isExpired = restored?.expiry.map { $0 <= context.now } ?? false
-            value = isExpired ? nil : restored
-            return .ok
-        },
-    ]
+            restored?.expiry = WallTime(milliseconds: sum)
+        }
+        let isExpired = restored?.expiry.map { $0 <= context.now } ?? false
+        value = isExpired ? nil : restored
+        return .ok
+    }
 }

@@ -55,7 +55,8 @@ extension RESPCommandSpec {
     ]
 
     private static let dangerousCommands: Set<String> = [
-        "keys", "grep", "sort", "sort_ro", "restore", "flushall", "flushdb", "info", "monitor",
+        "keys", "grep", "sort", "sort_ro", "restore", "restore-asking", "flushall", "flushdb",
+        "info", "monitor",
         "role",
     ]
 }
