@@ -39,6 +39,10 @@ struct StreamEdgeTests {
             (["XADD s 5-1 f v", "XDEL s 5-1", "XSETID s 2-1"], "max_deleted_entry_id"),
             (["XSETID s 2-1 MAXDELETEDID 9-1"], "max_deleted_entry_id"),
             (["XGROUP CREATE e g $ MKSTREAM", "XGROUP DESTROY e g", "TYPE e"], "+stream"),
+            (["XGROUP CREATE e g $ 12345678", "TYPE e"], "+none"),
+            (["XGROUP CREATE e g $ ENTRIESREAD 12345678"], "requires the key to exist"),
+            (["XGROUP CREATE e g $ ENTRIESREAD 3 mkstream"], "+OK"),
+            (["XGROUP CREATE s other $ NONSENSE"], "-ERR"),
             (["XADD s MAXLEN 5 NOMKSTREAM 2-1 f v"], "2-1"),
             (["XADD e MAXLEN 5 NOMKSTREAM 2-1 f v"], "$-1"),
         ])

@@ -154,11 +154,34 @@ extension TransactionContext {
         return replies.isEmpty ? .null : .streams(replies)
     }
 
+    /// Validates the options of XGROUP CREATE and SETID, and returns whether MKSTREAM is among
+    /// them. ENTRIESREAD is ignored, because that count is derived from the last delivered ID.
+    private static func parseGroupOptions(
+        of subcommand: String, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> Bool {
+        guard subcommand == "CREATE" || subcommand == "SETID" else { return false }
+        var createsStream = false
+        var index = 5
+        while index < arguments.count {
+            switch try arguments.option(index) {
+            case "MKSTREAM" where subcommand == "CREATE": createsStream = true
+            case "ENTRIESREAD":
+                index += 1
+                guard try arguments.integer(index) >= -1 else {
+                    throw CommandFailure(text: "ERR value for ENTRIESREAD must be positive or -1")
+                }
+            default: throw .syntax
+            }
+            index += 1
+        }
+        return createsStream
+    }
+
     private static let manageGroup: MultiKeyCommand.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let (subcommand, key, name) = (try arguments.option(1), try arguments[2], try arguments[3])
         var value = try transaction.stream(of: key)
-        let createsStream = subcommand == "CREATE" && arguments.rest(5).contains { $0.count == 8 }
+        let createsStream = try parseGroupOptions(of: subcommand, arguments)
         guard value != nil || createsStream else {
             throw CommandFailure(
                 text:
