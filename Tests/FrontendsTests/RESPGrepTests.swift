@@ -41,6 +41,20 @@ struct RESPGrepTests {
     }
 
     @Test(
+        "GREP searches only the selected database and names keys as GET takes them",
+        arguments: [[], ["PREFIX", "a/"], ["GLOB", "/a/*"]], ["0", "1", "12"])
+    func databases(options: [String], database: String) {
+        let client = TestRedisClient(TestNode())
+        for number in ["0", "1", "12"] {
+            _ = client.call("SELECT", number)
+            _ = client.complete(["SET", "a/1", "needle \(number)"])
+        }
+        _ = client.call("SELECT", database)
+        let hits = "*2\r\n*1\r\n" + Self.line("a/1", 1, "needle \(database)")
+        #expect(client.complete(["GREP", "needle"] + options).hasPrefix(hits))
+    }
+
+    @Test(
         "options choose what is searched and what is shown",
         arguments: [
             ("GREP needle IGNORECASE COUNT", "*2\r\n$3\r\na/1\r\n:2\r\n*2\r\n$3\r\nb/1\r\n:1\r\n"),

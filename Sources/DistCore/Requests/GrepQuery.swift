@@ -63,6 +63,8 @@ public struct GrepQuery: Hashable, Sendable {
     /// Restricts the search to keys that begin with these bytes. The default, an empty prefix,
     /// selects all keys.
     public var keyPrefix: [UInt8] = []
+    /// The Redis database to search, or nil for all keys. Globs apply to names within the database.
+    package var database: Int?
     /// Further conditions that a document must meet to be searched. The default has none.
     public var filter = GrepFilter()
     /// The maximum number of matching lines per page, or of documents if `output` is not `lines`.

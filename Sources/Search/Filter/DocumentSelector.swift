@@ -4,12 +4,18 @@ package import GrepvineDistCore
 /// time.
 package struct DocumentSelector: Sendable {
     private let prefix: [UInt8]
+    /// The length of the database's key prefix, which globs do not see.
+    private let databasePrefixLength: Int
+    /// Whether only database 0 is searched, which no key prefix can select.
+    private let excludesOtherDatabases: Bool
     private let globs: KeyGlobs
     private let contentType: ContentType?
     private let notBefore: WallTime?
 
     package init(_ query: GrepQuery) throws(PatternError) {
         prefix = query.keyPrefix
+        databasePrefixLength = Database.prefix(query.database ?? 0).count
+        excludesOtherDatabases = query.database == 0
         globs = try KeyGlobs(query.filter.globs)
         contentType = query.filter.contentType
         notBefore = query.filter.notBefore
@@ -26,6 +32,11 @@ package struct DocumentSelector: Sendable {
         if let contentType, contentType != type { return false }
         if let notBefore, written < notBefore { return false }
         if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }
-        return unsafe globs.isEmpty || globs.admits(key)
+        if excludesOtherDatabases, unsafe key.first == UInt8(ascii: "@"),
+            unsafe Database.number(of: Array(key)) > 0
+        {
+            return false
+        }
+        return unsafe globs.isEmpty || globs.admits(key.dropFirst(databasePrefixLength))
     }
 }

@@ -19,7 +19,8 @@ enum GrepCommands {
         output: inout IOBuffer
     ) {
         do throws(GrepOptionError) {
-            let grep = try GrepRequestBuilder(command: arguments)
+            var grep = try GrepRequestBuilder(command: arguments)
+            try grep.restrict(toDatabase: client.state.database)
             let buffer = GrepReplyBuffer(grep.query, started: node.now.instant)
             let request = client.reserveReply(.grep(buffer))
             node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
@@ -36,12 +37,12 @@ enum GrepCommands {
             output.appendArrayHeader(grep.hits.count)
             for hit in grep.hits {
                 output.appendArrayHeader(2)
-                output.appendBulk(hit.key.bytes)
+                output.appendBulk(grep.name(of: hit))
                 output.appendInteger(hit.matchingLines)
             }
         case .keys, .keysWithoutMatch:
             output.appendArrayHeader(grep.hits.count)
-            for hit in grep.hits { output.appendBulk(hit.key.bytes) }
+            for hit in grep.hits { output.appendBulk(grep.name(of: hit)) }
         }
         append(grep.summary ?? GrepSummary(), of: grep, version, to: &output)
     }
@@ -54,7 +55,7 @@ enum GrepCommands {
         for hit in grep.hits {
             for line in hit.lines {
                 output.appendArrayHeader(hasContext ? 4 : 3)
-                output.appendBulk(hit.key.bytes)
+                output.appendBulk(grep.name(of: hit))
                 output.appendInteger(line.number)
                 output.appendBulk(line.text)
                 if hasContext { output.appendBulk(line.isMatch ? "match" : "context") }
@@ -119,5 +120,23 @@ extension GrepRequestBuilder {
                     ? nil : Array(optionArguments.joined(separator: [Self.equals])))
         }
         self = try validated()
+    }
+
+    /// Restricts the search to a database, and translates the key names in the options to stored
+    /// keys.
+    fileprivate mutating func restrict(toDatabase number: Int) throws(GrepOptionError) {
+        func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
+            let prefix = Database.prefix(number)
+            let limit = Key.maxLength - prefix.count
+            guard name.count <= limit else {
+                throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")
+            }
+            return prefix + name
+        }
+        query.database = number
+        query.keyPrefix = try stored(query.keyPrefix)
+        for index in query.atLeast.indices {
+            query.atLeast[index].key = Key(try stored(query.atLeast[index].key.bytes))
+        }
     }
 }

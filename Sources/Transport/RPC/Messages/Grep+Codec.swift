@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
-        writeArray(count: 17)
+        writeArray(count: query.database == nil ? 17 : 18)
         write(query.pattern)
         write(UInt64(query.options.bits))
         write(UInt64(query.output.rawValue))
@@ -17,6 +17,7 @@ extension MsgpackWriter {
         write(optional: query.maxBytes)
         write(optional: query.maxReplyBytes)
         write(query.atLeast)
+        if let database = query.database { write(count: database) }
     }
 
     /// Writes the versions that the client has already seen as a flat array: key, version, key,
@@ -81,7 +82,8 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readGrepQuery() throws(MsgpackError) -> GrepQuery {
-        try enterArray(17)
+        let count = try readArrayCount()
+        guard count == 17 || count == 18 else { throw .invalid("an array of 17 or 18 elements") }
         var query = GrepQuery(try readString())
         query.options = try readOptions()
         guard let output = GrepQuery.Output(rawValue: try readUInt8()) else {
@@ -105,6 +107,7 @@ extension MsgpackReader {
         query.maxBytes = try readOptionalCount()
         query.maxReplyBytes = try readOptionalCount()
         query.atLeast = try readSeen()
+        if count == 18 { query.database = try readCount() }
         return query
     }
 
