@@ -70,10 +70,12 @@ extension Client {
 
     /// Acquires a lease (a distributed lock with a TTL), runs `body`, and releases the lease.
     ///
-    /// The lease is renewed every third of `ttl` while `body` runs. If a renewal fails, for example
-    /// because the process was paused or a majority of owners is unreachable, `body` is cancelled.
+    /// The lease is renewed every third of `ttl` while `body` runs, and a failed renewal is
+    /// retried. Unless a renewal succeeds, `body` is cancelled with a fifth of `ttl` left. The
+    /// lease is also released after cancellation and after an attempt to acquire it whose outcome
+    /// is unknown. If the cluster is unreachable at that point, the lease expires instead.
     ///
-    /// A holder can lose the lease before it notices. Pass the lease's fencing `token` to every
+    /// A paused holder can lose the lease before it notices. Pass the fencing `token` to every
     /// system that `body` writes to, so that the system can reject writes with an older token.
     ///
     /// - Parameters:
@@ -90,49 +92,62 @@ extension Client {
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
         let holder = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
-        let lease = try await acquire(
+        let (lease, start) = try await acquire(
             name, holder, ttl, until: SystemClock.instant() + acquireTimeout)
         let result: Result<Value, any Error>
         do {
-            result = .success(try await runWhileRenewing(lease, holder, ttl, body))
+            result = .success(try await runWhileRenewing(lease, holder, ttl, from: start, body))
         } catch {
             result = .failure(error)
         }
-        // An unstructured task releases the lease even if the current task was cancelled.
-        await Task { _ = try? await execute(AtomicCommand("delifeq", holder), on: name, nil) }.value
+        await release(lease.name, holder)
         return try result.get()
     }
 
-    /// Runs `body` while renewing the lease. A failed renewal cancels `body`.
+    /// Runs `body` while renewing the lease, and cancels `body` before the lease ends. The TTL is
+    /// counted from when a request was sent, because the cluster cannot have applied it earlier.
     private func runWhileRenewing<Value: Sendable>(
-        _ lease: GrepvineLease, _ holder: String, _ ttl: Duration,
+        _ lease: GrepvineLease, _ holder: String, _ ttl: Duration, from start: Instant,
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
-        try await withThrowingTaskGroup(of: Value?.self) { group in
+        try Task.checkCancellation()
+        let usable = Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
+        guard SystemClock.instant() < start + usable else {
+            throw Failure(.conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
+        }
+        return try await withThrowingTaskGroup(of: Value.self) { group in
             group.addTask { try await body(lease) }
             group.addTask {
+                var start = start
                 while true {
-                    try await Task.sleep(for: ttl / 3)
-                    try await self.renew(lease.name, holder, ttl)
+                    try await Task.sleep(for: max(.zero, start + ttl / 3 - SystemClock.instant()))
+                    start = try await self.renew(lease.name, holder, ttl, until: start + usable)
                 }
             }
             defer { group.cancelAll() }
-            guard let value = try await group.next() ?? nil else {
-                throw Failure.unexpectedResponse
-            }
+            guard let value = try await group.next() else { throw Failure.unexpectedResponse }
             return value
         }
     }
 
+    /// Acquires the lease and returns it with the time at which the successful request was sent.
     private func acquire(
         _ name: Key, _ holder: String, _ ttl: Duration, until deadline: Instant
-    ) async throws -> GrepvineLease {
-        let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
+    ) async throws -> (GrepvineLease, Instant) {
+        let command = AtomicCommand("set", holder, "NX", "PX", "\(max(1, ttl.wholeMilliseconds))")
         var backoff = Duration.milliseconds(10)
         while true {
-            let (reply, version) = try await execute(
-                AtomicCommand("set", holder, "NX", "PX", milliseconds), on: name, nil)
-            if reply == .ok { return GrepvineLease(name: name, token: version) }
+            try Task.checkCancellation()
+            let start = SystemClock.instant()
+            do {
+                // Cancellation must not abandon the request, or the release could overtake it.
+                let attempt = Task { try await execute(command, on: name, nil) }
+                let (reply, version) = try await attempt.value
+                if reply == .ok { return (GrepvineLease(name: name, token: version), start) }
+            } catch let failure as Failure where !failure.isDefinite {
+                await release(name, holder)
+                throw failure
+            }
             guard SystemClock.instant() + backoff < deadline else {
                 throw Failure(.conflict, "lease \(name) is held by another client")
             }
@@ -141,13 +156,31 @@ extension Client {
         }
     }
 
-    private func renew(_ name: Key, _ holder: String, _ ttl: Duration) async throws {
-        let (reply, _) = try await execute(
-            AtomicCommand("set", holder, "IFEQ", holder, "PX", "\(ttl.wholeMilliseconds)"),
-            on: name, nil)
-        guard reply == .ok else {
-            throw Failure(.conflict, "lease \(name) was lost before it could be renewed")
+    /// Renews the lease, retrying until `deadline`. Returns when the successful request was sent.
+    private func renew(
+        _ name: Key, _ holder: String, _ ttl: Duration, until deadline: Instant
+    ) async throws -> Instant {
+        let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
+        let command = AtomicCommand("set", holder, "IFEQ", holder, "PX", milliseconds)
+        var reason = ""
+        while case let start = SystemClock.instant(), start < deadline {
+            do throws(Failure) {
+                // A quarter of the TTL leaves time for a second attempt after a timeout.
+                let timeout = min(configuration.timeout, ttl / 4, deadline - start)
+                if try await execute(command, on: name, timeout).reply == .ok { return start }
+                break
+            } catch  where error.isRetryable {
+                reason = ": \(error.cause)"
+                let remaining = max(.zero, deadline - SystemClock.instant())
+                try await Task.sleep(for: min(ttl / 20, remaining))
+            }
         }
+        throw Failure(.conflict, "lease \(name) was lost before it could be renewed\(reason)")
+    }
+
+    /// Releases the lease from an unstructured task, which runs even if this one was cancelled.
+    private func release(_ name: Key, _ holder: String) async {
+        await Task { _ = try? await execute(AtomicCommand("delifeq", holder), on: name, nil) }.value
     }
 
     @discardableResult

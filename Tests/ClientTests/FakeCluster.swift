@@ -43,6 +43,14 @@ struct FakeCluster {
         }
     }
 
+    /// Makes every node reply to topology requests, and react to all others as `script` says.
+    func onData(_ script: @escaping FakeNode.Script) {
+        let topology = topology(epoch: 1)
+        for node in nodes {
+            node.onRequest { $0.isTopology ? .reply(.topology(topology)) : script($0) }
+        }
+    }
+
     func stop() { for node in nodes { node.stop() } }
 
     static func script(_ node: FakeNode, _ topology: Topology) -> FakeNode.Script {

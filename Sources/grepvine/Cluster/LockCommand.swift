@@ -15,9 +15,9 @@ extension Command {
         summary: "Run a command while holding a distributed lock.",
         details: [
             "The lock is a lease that is renewed while the command runs and released when"
-                + " it exits; the exit code is the command's. If the lease is lost, because"
-                + " this machine was paused or no majority of replicas was reachable, the"
-                + " command is sent SIGTERM.",
+                + " it exits; the exit code is the command's. If the lease cannot be renewed,"
+                + " for example because no majority of replicas is reachable, the command is"
+                + " sent SIGTERM with a fifth of --lease left.",
             "GREPVINE_LEASE_TOKEN gives the command a fencing token, higher than that of"
                 + " every earlier lease of this name. Systems that the command writes to can"
                 + " reject lower tokens.",

@@ -1,0 +1,107 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@Suite("Leases", .timeLimit(.minutes(1)))
+struct LeaseTests {
+    private enum Step { case acquire, renew, release }
+
+    private static let granted = Response.atomic(.ok, FakeCluster.version)
+
+    private static func arguments(_ exchange: FakeNode.ReceivedRequest) -> [String] {
+        guard case .atomic(_, let command) = exchange.request else { return [] }
+        return command.arguments.map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    private static func step(_ exchange: FakeNode.ReceivedRequest) -> Step {
+        let arguments = arguments(exchange)
+        return arguments.contains("NX") ? .acquire : arguments.contains("IFEQ") ? .renew : .release
+    }
+
+    /// Runs `body` with a client of one node, whose reaction depends on the step of the lease.
+    private func withNode(
+        _ react: @escaping @Sendable (Step) -> FakeNode.Reaction,
+        _ body: (Client, FakeNode) async throws -> Void
+    ) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.onData { react(Self.step($0)) }
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        configuration.timeout = .seconds(30)
+        try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
+    }
+
+    @Test("a holder whose renewals get no reply is cancelled before its lease ends")
+    func unansweredRenewals() async throws {
+        try await withNode({ $0 == .renew ? .hold : .reply(Self.granted) }) { client, _ in
+            let times = Journal<Instant>()
+            let failure = await thrown {
+                try await client.withLease("job", ttl: .seconds(4)) { _ in
+                    times.add(SystemClock.instant())
+                    await times.count(2)
+                    times.add(SystemClock.instant())
+                }
+            }
+            #expect(failure?.code == .conflict)
+            try #require(times.all.count == 2)
+            #expect(times.all[1] - times.all[0] < .seconds(4))
+        }
+    }
+
+    @Test("a renewal that fails with time left is retried without cancelling the holder")
+    func transientFailure() async throws {
+        let renewals = Journal<Void>()
+        let react: @Sendable (Step) -> FakeNode.Reaction = { step in
+            guard step == .renew else { return .reply(Self.granted) }
+            renewals.add(())
+            let isFirst = renewals.all.count == 1
+            return .reply(isFirst ? .failure(Failure(.unavailable, "no majority")) : Self.granted)
+        }
+        try await withNode(react) { client, _ in
+            let wasCancelled = try await client.withLease("job", ttl: .seconds(3)) { _ in
+                await renewals.count(3)
+                return Task.isCancelled
+            }
+            #expect(!wasCancelled)
+        }
+    }
+
+    @Test("a task cancelled while acquiring releases the lease and never runs its body")
+    func cancelledWhileAcquiring() async throws {
+        try await withNode({ $0 == .acquire ? .hold : .reply(Self.granted) }) { client, node in
+            let task = Task {
+                try await client.withLease("job") { _ in _ = Issue.record("the body ran") }
+            }
+            let held = await node.data(1)
+            task.cancel()
+            node.reply(try #require(held.first), Self.granted)
+            await #expect(throws: CancellationError.self) { try await task.value }
+            #expect(node.data.map(Self.step) == [.acquire, .release])
+        }
+    }
+
+    @Test("a lease is released when the outcome of acquiring it is unknown")
+    func indefiniteAcquire() async throws {
+        let unknown = Response.failure(Failure(.timedOut, "no majority", isDefinite: false))
+        try await withNode({ .reply($0 == .acquire ? unknown : Self.granted) }) { client, node in
+            let failure = await thrown { try await client.withLease("job") { _ in } }
+            #expect(failure?.code == .timedOut)
+            #expect(node.data.map(Self.step) == [.acquire, .release])
+        }
+    }
+
+    @Test("a TTL below one millisecond is sent as one millisecond")
+    func shortTTL() async throws {
+        try await withNode({ $0 == .renew ? .hold : .reply(Self.granted) }) { client, node in
+            let failure = await thrown {
+                try await client.withLease("job", ttl: .microseconds(900)) { _ in
+                    _ = await Journal<Void>().count(1)
+                }
+            }
+            #expect(failure?.code == .conflict)
+            let writes = node.data.filter { Self.step($0) != .release }
+            #expect(Set(writes.map { Self.arguments($0).last }) == ["1"])
+        }
+    }
+}
