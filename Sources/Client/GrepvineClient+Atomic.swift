@@ -18,7 +18,7 @@ extension Client {
     ///   apply it twice.
     @discardableResult
     public func increment(
-        _ key: GrepvineKey, by amount: Int64 = 1, timeout: Duration? = nil
+        _ key: some GrepvineKeyConvertible, by amount: Int64 = 1, timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> Int64 {
         let (reply, _) = try await execute(AtomicCommand("incrby", "\(amount)"), on: key, timeout)
         guard case .integer(let sum) = reply else { throw Failure.unexpectedResponse.indefinite }
@@ -46,7 +46,7 @@ extension Client {
     ///   attempt lost to a concurrent write. If a failure's `isDefinite` is false, the update may
     ///   have been applied.
     public func update(
-        _ key: GrepvineKey, maxAttempts: Int = 100, timeout: Duration? = nil,
+        _ key: some GrepvineKeyConvertible, maxAttempts: Int = 100, timeout: Duration? = nil,
         _ transform: (GrepvineEntry?) throws -> [UInt8]?
     ) async throws {
         for _ in 0..<maxAttempts {
@@ -88,12 +88,13 @@ extension Client {
     ///   `conflict` if the lease was not acquired in time or was lost, or the failure of a request
     ///   to acquire or renew it.
     public func withLease<Value: Sendable>(
-        _ name: GrepvineKey, ttl: Duration = .seconds(30), acquireTimeout: Duration = .seconds(60),
+        _ name: some GrepvineKeyConvertible, ttl: Duration = .seconds(30),
+        acquireTimeout: Duration = .seconds(60),
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
         let holder = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
         let (lease, start) = try await acquire(
-            name, holder, ttl, until: SystemClock.instant() + acquireTimeout)
+            name.grepvineKey, holder, ttl, until: SystemClock.instant() + acquireTimeout)
         let result: Result<Value, any Error>
         do {
             result = .success(try await runWhileRenewing(lease, holder, ttl, from: start, body))
@@ -185,9 +186,9 @@ extension Client {
 
     @discardableResult
     private func execute(
-        _ command: AtomicCommand, on key: Key, _ timeout: Duration?
+        _ command: AtomicCommand, on key: some GrepvineKeyConvertible, _ timeout: Duration?
     ) async throws(Failure) -> (reply: CommandReply, version: Version) {
-        try validate(key)
+        let key = try validate(key)
         let outcome = try await send(
             .outcome(of: command, on: key), of: .owner(Partition(of: key)), timeout: timeout)
         if case .error(let text) = outcome.reply { throw Failure(.badRequest, text) }

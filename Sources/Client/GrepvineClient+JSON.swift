@@ -19,9 +19,11 @@ extension Client {
     /// - Throws: `badValue` if the value cannot be decoded as `type`, or any failure of
     ///   `get(_:consistency:atLeast:timeout:)`.
     public func get<Value: Decodable>(
-        _ key: GrepvineKey, as type: Value.Type, consistency: GrepvineConsistency? = nil,
+        _ key: some GrepvineKeyConvertible, as type: Value.Type,
+        consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> Value? {
+        let key = key.grepvineKey
         guard let entry = try await get(key, consistency: consistency, timeout: timeout)
         else { return nil }
         do {
@@ -41,7 +43,8 @@ extension Client {
     /// - Throws: `badValue` if the value cannot be encoded, or any failure of a write.
     @discardableResult
     public func set(
-        _ key: GrepvineKey, json value: some Encodable, expiration: GrepvineExpiration = .never,
+        _ key: some GrepvineKeyConvertible, json value: some Encodable,
+        expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {

@@ -20,11 +20,11 @@ extension Client {
     ///   has version `atLeast`), `timedOut` and `overloaded`. An empty key fails with `badRequest`,
     ///   and an oversized one with `tooLarge`.
     public func get(
-        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil,
+        _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         atLeast: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineEntry? {
-        try validate(key)
+        let key = try validate(key)
         let entry = try await send(
             .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast),
             of: .owner(Partition(of: key)), timeout: timeout)
@@ -77,6 +77,14 @@ extension Client {
         return entries
     }
 
+    /// Reads several keys that are given as strings, like `get` with a sequence of `GrepvineKey`.
+    public func get(
+        _ keys: some Sequence<some StringProtocol>, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
+    ) async throws(GrepvineFailure) -> [GrepvineKey: GrepvineEntry] {
+        try await get(keys.map { Key($0) }, consistency: consistency, timeout: timeout)
+    }
+
     /// Writes a value and replaces any existing one, like Redis's `SET`.
     ///
     /// - Parameters:
@@ -97,11 +105,12 @@ extension Client {
     ///   it has one, as `retrying`.
     @discardableResult
     public func set(
-        _ key: GrepvineKey, _ value: [UInt8], contentType: GrepvineContentType = .bytes,
+        _ key: some GrepvineKeyConvertible, _ value: [UInt8],
+        contentType: GrepvineContentType = .bytes,
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         retrying version: GrepvineVersion? = nil, timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
-        try validate(key)
+        let key = try validate(key)
         let level = consistency ?? configuration.writeConsistency
         return try await write(
             .set(key, value: value, contentType, expiration, level, retrying: version), key,
@@ -114,7 +123,7 @@ extension Client {
     /// `set(_:_:contentType:expiration:consistency:retrying:timeout:)`.
     @discardableResult
     public func set(
-        _ key: GrepvineKey, _ text: String, expiration: GrepvineExpiration = .never,
+        _ key: some GrepvineKeyConvertible, _ text: String, expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
@@ -135,11 +144,11 @@ extension Client {
     ///   deleted.
     @discardableResult
     public func delete(
-        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil,
+        _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
-        try validate(key)
+        let key = try validate(key)
         let level = consistency ?? configuration.writeConsistency
         return try await write(.delete(key, level, retrying: version), key, timeout)
     }
@@ -156,10 +165,11 @@ extension Client {
     ///   changed.
     @discardableResult
     public func expire(
-        _ key: GrepvineKey, after time: Duration, consistency: GrepvineConsistency? = nil,
+        _ key: some GrepvineKeyConvertible, after time: Duration,
+        consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
-        try await setExpiration(key, .after(time), consistency, timeout)
+        try await setExpiration(key.grepvineKey, .after(time), consistency, timeout)
     }
 
     /// Sets the time at which a key expires, like Redis's `PEXPIREAT`.
@@ -174,10 +184,11 @@ extension Client {
     ///   changed.
     @discardableResult
     public func expire(
-        _ key: GrepvineKey, at time: GrepvineTime, consistency: GrepvineConsistency? = nil,
+        _ key: some GrepvineKeyConvertible, at time: GrepvineTime,
+        consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
-        try await setExpiration(key, .at(time), consistency, timeout)
+        try await setExpiration(key.grepvineKey, .at(time), consistency, timeout)
     }
 
     /// Removes the expiry of a key, like Redis's `PERSIST`.
@@ -191,9 +202,10 @@ extension Client {
     ///   removed.
     @discardableResult
     public func persist(
-        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+        _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
-        try await setExpiration(key, .never, consistency, timeout)
+        try await setExpiration(key.grepvineKey, .never, consistency, timeout)
     }
 
     /// Returns the remaining time to live of a key, like Redis's `PTTL`.
@@ -206,9 +218,10 @@ extension Client {
     ///   `.absent` if it does not exist.
     /// - Throws: The same failures as `get`.
     public func ttl(
-        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+        _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineTimeToLive {
-        try validate(key)
+        let key = try validate(key)
         let typedRequest = TypedRequest.entry(of: key, consistency ?? configuration.readConsistency)
         let reply = try await reply(
             to: typedRequest.request, from: .owner(Partition(of: key)), timeout: timeout)
@@ -234,7 +247,9 @@ extension Client {
             .receipt(for: request), of: .owner(Partition(of: key)), timeout: timeout)
     }
 
-    func validate(_ key: Key) throws(Failure) {
+    @discardableResult
+    func validate(_ key: some GrepvineKeyConvertible) throws(Failure) -> Key {
+        let key = key.grepvineKey
         if key.bytes.isEmpty { throw Failure(.badRequest, "the key is empty; nothing was sent") }
         if key.bytes.count > Key.maxLength {
             throw Failure(
@@ -243,6 +258,7 @@ extension Client {
                     + " was sent"
             )
         }
+        return key
     }
 }
 

@@ -37,10 +37,11 @@ public final class GrepvineSession: @unchecked Sendable {
     /// - Returns: The entry, or nil if the key does not exist or has expired.
     /// - Throws: `stale` if no responding owner has the version, or any other failure of
     ///   `GrepvineClient.get`.
-    public func get(_ key: GrepvineKey, timeout: Duration? = nil) async throws(GrepvineFailure)
+    public func get(_ key: some GrepvineKeyConvertible, timeout: Duration? = nil)
+        async throws(GrepvineFailure)
         -> GrepvineEntry?
     {
-        let minVersion = lock.withLock { seen.minVersion(of: key) }
+        let minVersion = lock.withLock { seen.minVersion(of: key.grepvineKey) }
         var level = Consistency.one
         var atLeast: Version?
         switch minVersion {
@@ -60,7 +61,8 @@ public final class GrepvineSession: @unchecked Sendable {
     /// is not recorded, even if it may have been applied.
     @discardableResult
     public func set(
-        _ key: GrepvineKey, _ value: [UInt8], contentType: GrepvineContentType = .bytes,
+        _ key: some GrepvineKeyConvertible, _ value: [UInt8],
+        contentType: GrepvineContentType = .bytes,
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
@@ -76,7 +78,7 @@ public final class GrepvineSession: @unchecked Sendable {
     /// The parameters, result and failures are those of `GrepvineClient.set`.
     @discardableResult
     public func set(
-        _ key: GrepvineKey, _ text: String, expiration: GrepvineExpiration = .never,
+        _ key: some GrepvineKeyConvertible, _ text: String, expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
         try await set(
@@ -89,7 +91,8 @@ public final class GrepvineSession: @unchecked Sendable {
     /// The parameters, result and failures are those of `GrepvineClient.delete`.
     @discardableResult
     public func delete(
-        _ key: GrepvineKey, consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+        _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
         let receipt = try await client.delete(key, consistency: consistency, timeout: timeout)
         record(receipt.version, of: key)
@@ -128,9 +131,9 @@ public final class GrepvineSession: @unchecked Sendable {
         lock.withLock { seen.recordWithoutEvicting(hit.version, of: hit.key) }
     }
 
-    private func record(_ version: Version, of key: Key) {
+    private func record(_ version: Version, of key: some GrepvineKeyConvertible) {
         guard version > .zero else { return }
-        lock.withLock { seen.record(version, of: key) }
+        lock.withLock { seen.record(version, of: key.grepvineKey) }
     }
 }
 

@@ -79,4 +79,28 @@ struct EmbeddedNodeTests {
             }
         }
     }
+
+    @Test("interpolations, strings and substrings name the same key in every call")
+    func stringKeys() async throws {
+        try await withServer(Self.configuration) { server in
+            try await withClient(ClientConfiguration(seeds: [server.address])) { client in
+                let id = 7
+                let name = "user:\(id)"
+                let session = client.session()
+                try await client.set(name, json: 1)
+                try await client.increment(name.dropFirst(0))
+                try await client.update(name) { ($0?.value ?? []) + Array("0".utf8) }
+                try await client.expire(name, after: .seconds(100))
+                try await client.persist(name)
+                #expect(try await client.ttl(name) == .unlimited)
+                #expect(try await client.get("user:\(id)", as: Int.self) == 20)
+                #expect(try await client.get("user:\(id)")?.text == "20")
+                #expect(try await client.get([name])["user:\(id)"]?.text == "20")
+                try await session.set(name, "v")
+                #expect(try await session.get(name)?.text == "v")
+                try await session.delete(name)
+                #expect(try await client.withLease(name) { $0.name } == Key("user:7"))
+            }
+        }
+    }
 }

@@ -31,7 +31,7 @@ extension Key: Comparable {
     }
 }
 
-extension Key: ExpressibleByStringLiteral, CustomStringConvertible {
+extension Key: ExpressibleByStringInterpolation, CustomStringConvertible {
     /// Creates a key from the UTF-8 encoding of a string literal.
     public init(stringLiteral text: String) { self.init(text) }
 

@@ -1,0 +1,20 @@
+public import GrepvineDistCore
+
+/// A value that the client accepts as a key: a `GrepvineKey`, a `String` or a `Substring`.
+public protocol GrepvineKeyConvertible: Sendable {
+    /// The key that this value names.
+    var grepvineKey: GrepvineKey { get }
+}
+
+extension Key: GrepvineKeyConvertible {
+    /// The key itself.
+    public var grepvineKey: GrepvineKey { self }
+}
+
+extension String: GrepvineKeyConvertible {}
+extension Substring: GrepvineKeyConvertible {}
+
+extension GrepvineKeyConvertible where Self: StringProtocol {
+    /// The key made of this string's UTF-8 encoding.
+    public var grepvineKey: GrepvineKey { Key(self) }
+}
