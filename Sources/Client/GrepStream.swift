@@ -144,7 +144,8 @@ private final class GrepExecution {
         case .unopened, .ended:
             try query.checkKeyVersionLimits()
             for seen in query.atLeast { try client.validate(seen.key) }
-            call = try client.submit(.grep(query), to: .anyNode(first: nil), timeout: timeout)
+            call = try await client.submitOnceStarted(
+                .grep(query), to: .anyNode(first: nil), timeout)
             state = .fetching(call)
         }
         return await client.awaitReply(to: call)

@@ -59,8 +59,8 @@ extension Client {
                     let remaining = max(.zero, deadline - SystemClock.instant())
                     let typedRequest = TypedRequest.entry(
                         of: key, consistency ?? configuration.readConsistency)
-                    let call = try submit(
-                        typedRequest.request, to: .owner(Partition(of: key)), timeout: remaining)
+                    let call = try await submitOnceStarted(
+                        typedRequest.request, to: .owner(Partition(of: key)), remaining)
                     calls.append((key, typedRequest, call))
                 }
                 let (key, typedRequest, call) = calls.removeFirst()

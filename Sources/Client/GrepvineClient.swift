@@ -25,7 +25,8 @@ public final class GrepvineClient: Sendable {
     public let configuration: GrepvineClientConfiguration
     private let lifecycle = ClientLifecycle()
 
-    /// Creates a client that is not running yet. Call `start()` or `run()` before using it.
+    /// Creates a client that is not running yet. A call waits for `start()` or `run()`, and fails
+    /// with `notRunning` if its timeout passes first.
     public init(_ configuration: GrepvineClientConfiguration) { self.configuration = configuration }
 
     deinit { lifecycle.stop() }
@@ -119,8 +120,25 @@ extension Client {
         to request: Request, from target: PendingCall.Target, timeout: Duration?
     ) async throws(Failure) -> PendingCall.Reply {
         if Task.isCancelled { throw .taskCancelled }
-        let call = try submit(request, to: target, timeout: timeout ?? configuration.timeout)
-        return await awaitReply(to: call)
+        let timeout = timeout ?? configuration.timeout
+        return await awaitReply(to: try await submitOnceStarted(request, to: target, timeout))
+    }
+
+    /// Like `submit`, but waits within the timeout for another task to start the client.
+    func submitOnceStarted(
+        _ request: Request, to target: PendingCall.Target, _ timeout: Duration
+    ) async throws(Failure) -> PendingCall {
+        if let call = try? submit(request, to: target, timeout: timeout) { return call }
+        let deadline = SystemClock.instant() + timeout
+        while !lifecycle.isStarted, SystemClock.instant() < deadline { try await backOff(2) }
+        return try submit(
+            request, to: target, timeout: max(.zero, deadline - SystemClock.instant()))
+    }
+
+    /// Sleeps for a random time of up to 2^`exponent` milliseconds, and at most 512 milliseconds.
+    func backOff(_ exponent: Int) async throws(Failure) {
+        let delay = Duration.microseconds(Int.random(in: 0...1000 << min(exponent, 9)))
+        do { try await Task.sleep(for: delay) } catch { throw .taskCancelled }
     }
 
     /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.

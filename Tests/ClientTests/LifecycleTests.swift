@@ -3,10 +3,10 @@ import Testing
 
 @Suite("Client lifecycle", .timeLimit(.minutes(1)))
 struct LifecycleTests {
-    @Test("a call on a client that is not running fails immediately and suggests withClient")
+    @Test("a call on a client that is never started fails and suggests withClient")
     func notRunning() async {
         let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
-        let failure = await thrown { try await client.get("k") }
+        let failure = await thrown { try await client.get("k", timeout: .milliseconds(20)) }
         #expect(failure?.code == .notRunning)
         #expect(failure?.isDefinite == true)
         #expect(failure?.message.contains("withClient") == true)
@@ -116,5 +116,15 @@ struct LifecycleTests {
             let failure = await thrown { try Client(configuration).start() }
             #expect(failure?.code == .badConfiguration)
         }
+    }
+
+    @Test("a call made before another task reaches run() waits for it", arguments: 0..<10)
+    func callBeforeRun(_: Int) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        let client = Client(ClientConfiguration(seeds: cluster.seeds))
+        let running = Task { try await client.run() }
+        defer { running.cancel() }
+        #expect(try await client.get("k")?.text == "n1")
     }
 }
