@@ -61,10 +61,11 @@ extension Client {
 }
 
 extension ClientConfiguration {
-    /// Creates the default JSON encoder, which sorts object keys and encodes dates as numbers.
+    /// Creates the default JSON encoder, which sorts object keys and encodes dates as numbers. It
+    /// does not escape slashes, so that a grep finds URLs and paths.
     public static let defaultJSONEncoder: @Sendable () -> JSONEncoder = {
         let encoder = JSONEncoder()
-        encoder.outputFormatting = .sortedKeys
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return encoder
     }
 }

@@ -116,4 +116,10 @@ struct ValueTests {
             #expect(failure?.code == .badValue)
         }
     }
+
+    @Test("JSON is written without escaped slashes")
+    func slashes() async throws {
+        let request = try await sent { try await $0.set("k", json: ["a/b"]) }
+        #expect(request == .set("k", value: Array(#"["a/b"]"#.utf8), .json, .never, nil))
+    }
 }
