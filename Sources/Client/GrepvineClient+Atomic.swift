@@ -28,8 +28,9 @@ extension Client {
     /// Atomically replaces the value of a key with the result of a closure, using compare-and-set.
     ///
     /// If another client writes the key between the read and the write, the update is retried.
-    /// `transform` may therefore run several times, and only its last result is written. The key
-    /// keeps its TTL. A majority of the key's owners must be reachable.
+    /// `transform` may therefore run several times, and only its last result is written. The delay
+    /// between attempts is random and grows exponentially. The key keeps its TTL and content type.
+    /// A majority of the key's owners must be reachable.
     ///
     ///     try await client.update("visitors") { entry in
     ///         Array(((entry?.text ?? "") + "Ada\n").utf8)
@@ -49,17 +50,23 @@ extension Client {
         _ key: some GrepvineKeyConvertible, maxAttempts: Int = 100, timeout: Duration? = nil,
         _ transform: (GrepvineEntry?) throws -> [UInt8]?
     ) async throws {
-        for _ in 0..<maxAttempts {
+        for attempt in 0..<maxAttempts {
+            if attempt > 0 { try await backOff(attempt) }
             let entry = try await get(key, consistency: .quorum, timeout: timeout)
             let value = try transform(entry)
             let setCommand = value.map {
-                AtomicCommand([Array("set".utf8), $0, Array("KEEPTTL".utf8)])
+                AtomicCommand([
+                    Array("set".utf8), $0, Array("KEEPTTL".utf8), Array("KEEPTYPE".utf8),
+                ])
             }
             let (reply, _) = try await execute(
                 AtomicCommand(
                     batching: [setCommand ?? AtomicCommand("del")],
                     if: entry.map { .hasVersion($0.version) } ?? .isAbsent),
                 on: key, timeout)
+            if case .array(let replies) = reply, case .error(let text) = replies.first {
+                throw Failure(.badRequest, text)
+            }
             if reply != .null { return }
         }
         throw Failure(

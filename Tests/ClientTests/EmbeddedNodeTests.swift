@@ -103,4 +103,35 @@ struct EmbeddedNodeTests {
             }
         }
     }
+
+    @Test("update keeps the content type and the TTL")
+    func updateKeepsType() async throws {
+        try await withServer(Self.configuration) { server in
+            try await withClient(ClientConfiguration(seeds: [server.address])) { client in
+                try await client.set("k", json: [1, 2], expiration: .after(.seconds(100)))
+                try await client.update("k") { _ in Array("[]".utf8) }
+                let entry = try #require(try await client.get("k"))
+                #expect(entry.text == "[]" && entry.contentType == .json && entry.expiry != nil)
+            }
+        }
+    }
+
+    @Test("200 concurrent updates of one key all succeed within 30 attempts each")
+    func contendedUpdate() async throws {
+        try await withServer(Self.configuration) { server in
+            try await withClient(ClientConfiguration(seeds: [server.address])) { client in
+                try await withThrowingTaskGroup { group in
+                    for _ in 0..<200 {
+                        group.addTask {
+                            try await client.update("k", maxAttempts: 30) {
+                                ($0?.value ?? []) + [1]
+                            }
+                        }
+                    }
+                    try await group.waitForAll()
+                }
+                #expect(try await client.get("k")?.value.count == 200)
+            }
+        }
+    }
 }

@@ -122,4 +122,18 @@ struct ValueTests {
         let request = try await sent { try await $0.set("k", json: ["a/b"]) }
         #expect(request == .set("k", value: Array(#"["a/b"]"#.utf8), .json, .never, nil))
     }
+
+    @Test("update fails if the node rejects the new value")
+    func rejectedUpdate() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.onData {
+            guard case .atomic = $0.request else { return .reply(.entry(nil)) }
+            return .reply(.atomic(.array([.error("ERR too large")]), FakeCluster.version))
+        }
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            let failure = await thrown { try await client.update("k") { _ in [1] } }
+            #expect(failure?.code == .badRequest)
+        }
+    }
 }

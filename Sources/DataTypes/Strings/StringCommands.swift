@@ -131,7 +131,7 @@ extension AtomicCommand {
     }
 
     /// Implements `SET key VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | (EX | PX | EXAT | PXAT)
-    /// TIME]`.
+    /// TIME]`. The Swift client's `update` adds `KEEPTYPE`, which keeps a string's content type.
     private static let set: Handler = { (value, arguments, context) throws(CommandFailure) in
         var new = StoredValue(try arguments[1])
         var condition: String?
@@ -143,6 +143,9 @@ extension AtomicCommand {
             let option = try arguments.option(index)
             switch option {
             case "GET": returnsOld = true
+            case "KEEPTYPE":
+                guard let type = value?.contentType, !type.isCollection else { break }
+                new = StoredValue(new.bytes, type, expiry: new.expiry)
             case "NX", "XX", "IFEQ":
                 guard condition == nil else { throw .syntax }
                 condition = option
