@@ -32,7 +32,7 @@ extension Client {
     }
 
     /// Reads several keys concurrently. Each key is read independently, so the result is not a
-    /// snapshot.
+    /// snapshot. Reads beyond `maxInFlight` wait for capacity until the timeout.
     ///
     /// - Parameters:
     ///   - keys: The keys to read. Duplicates are read once.
@@ -52,9 +52,14 @@ extension Client {
         var entries: [Key: Entry] = [:]
         var calls: [(key: Key, typedRequest: TypedRequest<Entry?>, call: PendingCall)] = []
         var unsent = Array(Set(keys))[...]
-        do throws(Failure) {
-            while !unsent.isEmpty || !calls.isEmpty {
-                while calls.count < maxConcurrent, let key = unsent.popFirst() {
+        // The window halves when the client or a node is overloaded, and grows with each reply.
+        var window = maxConcurrent
+        defer { for (_, _, call) in calls { cancel(call) } }
+        while !unsent.isEmpty || !calls.isEmpty {
+            let isSending = !unsent.isEmpty && calls.count < window
+            let key = isSending ? unsent.removeFirst() : calls[0].key
+            do throws(Failure) {
+                if isSending {
                     try validate(key)
                     let remaining = max(.zero, deadline - SystemClock.instant())
                     let typedRequest = TypedRequest.entry(
@@ -62,14 +67,20 @@ extension Client {
                     let call = try await submitOnceStarted(
                         typedRequest.request, to: .owner(Partition(of: key)), remaining)
                     calls.append((key, typedRequest, call))
+                } else {
+                    let (_, typedRequest, call) = calls.removeFirst()
+                    entries[key] = try typedRequest.output(
+                        in: try await awaitReply(to: call).result.get())
+                    window = min(window + 1, maxConcurrent)
                 }
-                let (key, typedRequest, call) = calls.removeFirst()
-                entries[key] = try typedRequest.output(
-                    in: try await awaitReply(to: call).result.get())
+            } catch {
+                guard error.code == .overloaded, SystemClock.instant() < deadline else {
+                    throw error
+                }
+                unsent.append(key)
+                window = max(1, window / 2)
+                if calls.isEmpty { try await backOff(3) }
             }
-        } catch {
-            for (_, _, call) in calls { cancel(call) }
-            throw error
         }
         for (key, entry) in entries where entry.contentType.isChunked {
             entries[key] = try await reassembled(entry, of: key, consistency, timeout)

@@ -53,7 +53,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// second.
     public var maxBackoff = Duration.seconds(1)
     /// The maximum number of calls in flight per node, and of calls waiting for the topology.
-    /// Further calls fail with `overloaded`. Must be at least 1; defaults to 1,024.
+    /// Further calls fail with `overloaded`, except that a `get` of several keys waits. Must be at
+    /// least 1; defaults to 1,024.
     public var maxInFlight = 1024
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
     /// MiB, fits a 16 MiB value and its key.

@@ -134,4 +134,20 @@ struct EmbeddedNodeTests {
             }
         }
     }
+
+    @Test("concurrent multi-key gets wait for capacity instead of failing", arguments: [8, 1024])
+    func concurrentBatches(maxInFlight: Int) async throws {
+        try await withServer(Self.configuration) { server in
+            var configuration = ClientConfiguration(seeds: [server.address])
+            (configuration.maxInFlight, configuration.timeout) = (maxInFlight, .seconds(60))
+            try await withClient(configuration) { client in
+                let keys = (0..<300).map { Key("key-\($0)") }
+                for key in keys { try await client.set(key, "v") }
+                try await withThrowingTaskGroup { group in
+                    for _ in 0..<20 { group.addTask { try await client.get(keys).count } }
+                    for try await count in group { #expect(count == keys.count) }
+                }
+            }
+        }
+    }
 }
