@@ -110,7 +110,7 @@ loaded=()
 for pipeline in 1 16 64; do
     for port in $((base + 1)) $((base + 5)); do
         "$grepvine" bench --resp "127.0.0.1:$port" --test set --pipeline "$pipeline" \
-            "${loaded[@]}" 2>&1 | tail -1
+            --keep-keys "${loaded[@]}" 2>&1 | tail -1
     done
     loaded=(--skip-load)
 done

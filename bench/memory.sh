@@ -24,7 +24,7 @@ is_idle() {
 # bytes_per_key OPTION…: runs a workload and prints resident bytes per key above the empty server's.
 bytes_per_key() {
     "$grepvine" bench --resp "127.0.0.1:$base" --keys "$keys" --pipeline 64 --rounds 1 "$@" \
-        >/dev/null 2>&1
+        --keep-keys >/dev/null 2>&1
     await 600 is_idle
     printf ' %12d' $((($(resident) - empty) * 1024 / keys))
 }

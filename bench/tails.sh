@@ -23,7 +23,8 @@ start_node() {
 load() {
     # Run at a higher priority than the nodes, so that latency excludes client scheduling delay.
     nice -n -10 "$grepvine" bench --resp "$resp" --test "$1" --rate 2500 --clients 25 \
-        --keys "$keys" --seconds "$window" --rounds 1 --skip-load --json 2>/dev/null || true
+        --keys "$keys" --seconds "$window" --rounds 1 --skip-load --keep-keys --json \
+        2>/dev/null || true
 }
 
 field() { grep -o "\"$1\":[0-9]*" "$2" | head -n 1 | cut -d : -f 2; }
@@ -77,7 +78,8 @@ names=()
 for ((round = 0; round < rounds; round++)); do
     for n in 0 1 2; do start_node "$n"; done
     for n in 0 1 2; do await 60 is_ready $((base + 6 + n)); done
-    "$grepvine" bench --resp "$resp" --test get --keys "$keys" --seconds 1 --rounds 1 &>/dev/null
+    "$grepvine" bench --resp "$resp" --test get --keys "$keys" --seconds 1 --rounds 1 \
+        --keep-keys &>/dev/null
     # Wait for the nodes to index the loaded data.
     sleep 10
     measure 'no background work'

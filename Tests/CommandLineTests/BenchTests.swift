@@ -96,6 +96,17 @@ struct BenchTests {
         #expect(rows.allSatisfy { $0.suffix(3) == ["0", "0", "0"] && $0[2] != "0" })
     }
 
+    @Test(
+        "a benchmark deletes its keys unless --keep-keys is given",
+        arguments: [([], 0), (["--keep-keys"], 200)] as [([String], Int)])
+    func deletesKeys(flags: [String], left: Int) async throws {
+        let server = try FakeRedisServer()
+        defer { server.stop() }
+        let run = await bench(server, ["--test", "get"] + flags)
+        #expect(run.code == .success, "\(run.errors)")
+        #expect(server.keyCount == left)
+    }
+
     @Test("several servers are measured in turn and compared with the first")
     func compares() async throws {
         let servers = try (0..<2).map { _ in try FakeRedisServer() }

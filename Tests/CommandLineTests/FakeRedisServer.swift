@@ -1,7 +1,7 @@
 import Foundation
 import Glibc
 
-/// A minimal Redis server for load generator tests: GET and SET, one thread per connection.
+/// A minimal Redis server for load generator tests: GET, SET and DEL, one thread per connection.
 ///
 /// `@unchecked Sendable`: shared state is guarded by `lock`.
 final class FakeRedisServer: @unchecked Sendable {
@@ -45,6 +45,8 @@ final class FakeRedisServer: @unchecked Sendable {
         }
     }
 
+    var keyCount: Int { lock.withLock { values.count } }
+
     /// Stops accepting connections. Open connections last until their clients close them.
     func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
 
@@ -74,6 +76,9 @@ final class FakeRedisServer: @unchecked Sendable {
         if arguments.count == 3 {
             values[arguments[1]] = arguments[2]
             return Array("+OK\r\n".utf8)
+        }
+        if arguments[0] == Array("DEL".utf8) {
+            return Array(":\(values.removeValue(forKey: arguments[1]) == nil ? 0 : 1)\r\n".utf8)
         }
         guard let value = values[arguments[1]], fault != .missingValues else {
             return Array("$-1\r\n".utf8)

@@ -2,6 +2,8 @@
 enum BenchOperation: String, Sendable {
     case get
     case set
+    /// Sent only to delete the keys after a benchmark.
+    case del
 }
 
 /// A buffer of pre-encoded RESP commands for one pipeline; only the keys are overwritten between
@@ -18,7 +20,8 @@ final class BenchPipelineBuffer {
         self.operation = operation
         self.capacity = capacity
         let key = "$\(BenchKey.length)\r\n"
-        let header = operation == .get ? "*2\r\n$3\r\nGET\r\n\(key)" : "*3\r\n$3\r\nSET\r\n\(key)"
+        let header =
+            "*\(operation == .set ? 3 : 2)\r\n$3\r\n\(operation.rawValue.uppercased())\r\n\(key)"
         var command = Array(header.utf8)
         keyOffset = command.count
         command += Array(repeating: UInt8(ascii: "0"), count: BenchKey.length) + Array("\r\n".utf8)

@@ -28,8 +28,14 @@ struct BenchReplyScanner {
     private static let maxLineLength = 64 << 10
 
     init(_ operation: BenchOperation, valueSize: Int) {
-        expectedPrefix = Array((operation == .get ? "$\(valueSize)\r\n" : "+OK\r\n").utf8)
-        length = operation == .get ? expectedPrefix.count + valueSize + 2 : expectedPrefix.count
+        switch operation {
+        case .get:
+            expectedPrefix = Array("$\(valueSize)\r\n".utf8)
+            length = expectedPrefix.count + valueSize + 2
+        case .set: (expectedPrefix, length) = (Array("+OK\r\n".utf8), 5)
+        // The reply is 0 or 1.
+        case .del: (expectedPrefix, length) = (Array(":".utf8), 4)
+        }
         valueOffset = operation == .get && valueSize >= BenchKey.length ? expectedPrefix.count : nil
     }
 

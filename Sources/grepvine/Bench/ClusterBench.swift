@@ -35,6 +35,23 @@ struct ClusterBench {
     }
 
     func run() async throws -> ExitCode {
+        let code: ExitCode
+        do {
+            code = try await loadAndMeasure()
+        } catch {
+            // The first failure is the one to report.
+            try? await deleteKeys()
+            throw error
+        }
+        try await deleteKeys()
+        return code
+    }
+
+    private func deleteKeys() async throws {
+        if !values.toggle("keep-keys") { try await access.use { try await workload.delete($0) } }
+    }
+
+    private func loadAndMeasure() async throws -> ExitCode {
         if !values.toggle("skip-load") {
             try await access.use { try await workload.load($0) }
             console.printMessage("loaded \(BenchReport.grouped(workload.keys)) keys")
@@ -96,13 +113,21 @@ struct ClusterBenchWorkload: Sendable {
 
     /// Sets every key once.
     func load(_ client: Client) async throws {
+        try await forEachKey { try await client.set($0, value(of: $0), consistency: level) }
+    }
+
+    /// Deletes every key.
+    func delete(_ client: Client) async throws {
+        try await forEachKey { try await client.delete($0, consistency: level) }
+    }
+
+    private func forEachKey(_ body: @escaping @Sendable (Key) async throws -> Void) async throws {
         let taskCount = 128
         try await withThrowingTaskGroup(of: Void.self) { group in
             for task in 0..<taskCount {
                 group.addTask {
                     for number in stride(from: task, to: keys, by: taskCount) {
-                        let key = BenchKey.key(number)
-                        try await client.set(key, value(of: key), consistency: level)
+                        try await body(BenchKey.key(number))
                     }
                 }
             }
@@ -147,6 +172,7 @@ struct ClusterBenchWorkload: Sendable {
                     if entry == nil { round.misses += 1 }
                     if let entry, entry.value != value(of: key) { round.wrongValues += 1 }
                 case .set: try await client.set(key, value(of: key), consistency: level)
+                case .del: try await client.delete(key, consistency: level)
                 }
             } catch {
                 round.recordError("\(error)")

@@ -44,6 +44,26 @@ struct ServerBench {
 
     func run() throws -> ExitCode {
         let targets = try targets()
+        let outcome = Result { try loadAndMeasure(targets) }
+        let deletions =
+            values.toggle("keep-keys")
+            ? [] : targets.map { target in Result { try deleteKeys(at: target.address) } }
+        let code = try outcome.get()
+        for deletion in deletions { try deletion.get() }
+        return code
+    }
+
+    /// Deletes every key over new connections, because a failed round leaves replies outstanding.
+    private func deleteKeys(at address: Address) throws {
+        var all = KeySequence.each(of: keys)
+        let plan = LoadGenerator.RoundOptions(operation: .del, pipeline: 64, valueSize: 0)
+        let round = try Target(address, process: nil, values).run(plan, &all)
+        guard round.errors == 0 else {
+            throw CommandError("\(address) rejected a delete: \(round.firstError ?? "")")
+        }
+    }
+
+    private func loadAndMeasure(_ targets: [Target]) throws -> ExitCode {
         if !values.toggle("skip-load") { for target in targets { try load(target) } }
         var groups: [[ServerBenchResult]] = []
         for operation in values.texts("test").compactMap(BenchOperation.init) {

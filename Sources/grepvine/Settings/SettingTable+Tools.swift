@@ -58,7 +58,8 @@ extension Setting {
             "Seed for the random choice of keys."),
         benchFlag(
             "skip-load", .toggle,
-            "Skip loading the keys, because they already exist."),
+            "Skip loading the keys, because a run with --keep-keys left them."),
+        benchFlag("keep-keys", .toggle, "Keep the benchmark's keys instead of deleting them."),
     ]
 
     private static func benchFlag(
