@@ -69,6 +69,21 @@ extension RecordStore {
         }
         guard checkCapacity(for: source, size, replacing: stored) else { return .overloaded }
         guard let address = segments.append(size) else { return .overloaded }
+        write(source, hash, at: address, replacing: stored, in: slot)
+        if mayHaveBeenEvicted, source.kind == .value {
+            clearEviction(of: source.key, hash)
+        }
+        expiryScan.appended += size
+        compactInProportion(to: size)
+        return .accepted
+    }
+
+    /// Writes a record to space that was allocated for it, and makes it the key's newest record.
+    @inline(__always)
+    mutating func write(
+        _ source: RecordWriter.Source, _ hash: KeyHash, at address: RecordAddress,
+        replacing stored: RecordView?, in slot: UnsafeMutablePointer<UInt64>?
+    ) {
         RecordWriter.write(source, at: segments.bases.pointer(address))
         addToCounters(source, replacing: stored)
         if let slot, let stored {
@@ -77,12 +92,6 @@ extension RecordStore {
         } else {
             index.insert(hash, address, segments.bases)
         }
-        if mayHaveBeenEvicted, source.kind == .value {
-            clearEviction(of: source.key, hash)
-        }
-        expiryScan.appended += size
-        compactInProportion(to: size)
-        return .accepted
     }
 
     /// Returns whether the record fits under the memory limit. If not, counts the rejection and
@@ -151,7 +160,7 @@ extension RecordStore {
         }
     }
 
-    private mutating func recordKeyspaceEvents(
+    mutating func recordKeyspaceEvents(
         of source: RecordWriter.Source, replacing stored: RecordView?
     ) {
         if let stored, !stored.isTombstone {

@@ -117,6 +117,29 @@ struct PersistenceTests {
         #expect(Self.contents(next) == contents)
     }
 
+    private static func batch(clock: UInt64, valueSize: Int) -> [Record] {
+        (0..<4).map { number in
+            Record(
+                key: Key(Array("key \(number)".utf8)),
+                version: Version(clock: HybridTimestamp(rawValue: clock), origin: 2),
+                value: [UInt8](repeating: 7, count: valueSize))
+        }
+    }
+
+    @Test("a batch changes nothing if the disk is full or one of its keys has a newer version")
+    func rejectedBatch() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        _ = Self.put(3, 5, "newer", in: &store)
+        let before = Self.contents(store)
+        let stale = store.merge(batch: Self.batch(clock: 4, valueSize: 10))
+        #expect(stale != .accepted && Self.contents(store) == before)
+        log.isFull = true
+        // The open segment has space for three of the four records.
+        let large = store.merge(batch: Self.batch(clock: 6, valueSize: 960))
+        #expect(large == .overloaded && Self.contents(store) == before)
+    }
+
     @Test("a purged key does not reappear from a value in an older segment")
     func purged() {
         let log = InMemorySegmentLog()

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 package import GrepvineStorage
 
-/// Synchronous GET and SET for the cases that need no other owner.
+/// Synchronous reads and writes for the cases that need no other owner.
 extension LocalReplica {
     /// The result of trying to serve a read from the local replica alone.
     package enum LocalRead {
@@ -86,6 +86,40 @@ extension LocalReplica {
         // The stored version came from a clock ahead of ours. The general path retries with a
         // higher version (rule W2).
         case .superseded, .evicted, .conflictingValue: return .needsCoordinator
+        }
+    }
+
+    /// Writes all records of a transaction or none (design decision 0061). The node must be the
+    /// only member of its cluster. Returns the reason if nothing was written.
+    mutating func writeLocally(batch records: [Record], _ context: inout NodeContext) -> Failure? {
+        let size = RecordStore.size(ofBatch: records)
+        guard size <= RecordStore.maxBatchSize else {
+            let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
+            return Failure(.tooLarge, cause: cause, outcome: .notApplied)
+        }
+        let hashes = records.map { record in
+            record.key.bytes.withUnsafeBytes {
+                store.hash(of: $0, partition: Partition(of: record.key))
+            }
+        }
+        let isTooOld = zip(records, hashes).contains {
+            horizons.rejects($0.version.clock, in: $1.partition)
+        }
+        switch isTooOld ? nil : mergeAsSoleOwner(batch: records, hashes) {
+        case .accepted?:
+            for (record, hash) in zip(records, hashes)
+            where record.kind == .value && blockedKeys.contains(hash) {
+                context.events.append(.awaitedKeyWritten(hash))
+            }
+            return nil
+        case .overloaded?:
+            context.metrics.overloaded += 1
+            let name = context.name(of: context.id)
+            let cause = "node \(name) reached its memory or disk limit (--max-memory)"
+            return Failure(.overloaded, cause: cause, outcome: .notApplied)
+        case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
+            let cause = "conflict with a concurrent write to one of the transaction's keys"
+            return Failure(.conflict, cause: cause, outcome: .notApplied)
         }
     }
 

@@ -168,6 +168,15 @@ extension LocalReplica {
             expiry: expiry, contentType: .bytes, value: value)
     }
 
+    /// Stores all records or none, and ends the promises on their keys. The caller checks the purge
+    /// horizons.
+    mutating func mergeAsSoleOwner(batch records: [Record], _ hashes: [KeyHash]) -> MergeOutcome {
+        let outcome = store.merge(batch: records)
+        guard case .accepted = outcome else { return outcome }
+        for (record, hash) in zip(records, hashes) { promises.end(upTo: record.version, of: hash) }
+        return outcome
+    }
+
     /// Sets the keys that blocked clients wait for, as in BLPOP. A write to one of them raises
     /// `ComponentEvent.awaitedKeyWritten`.
     mutating func watchBlockedKeys(_ keys: Set<KeyHash>) { blockedKeys = keys }

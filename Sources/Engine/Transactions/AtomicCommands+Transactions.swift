@@ -141,11 +141,7 @@ extension AtomicCommands {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var run = transactions[id] else { return }
-        if let failure = run.failure {
-            return failure.code == .conflict
-                ? retryAfterConflict(id, &context, &replica)
-                : finishTransaction(id, .failure(failure), &context, &replica)
-        }
+        if let failure = run.failure { return conclude(id, failure, &context, &replica) }
         guard run.transaction.watched.allSatisfy({ run.versions[$0.key] == $0.value }) else {
             return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
         }
@@ -194,9 +190,13 @@ extension AtomicCommands {
             run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
         transactions[id] = run
-        // A transaction that writes one key is atomic without a commit record. A one-node cluster
-        // needs none either, because no peer could use it to complete the transaction.
-        guard run.records.count > 1, !context.isSoleOwner, let commit = run.commit,
+        if run.records.count > 1, context.isSoleOwner {
+            let failure = replica.writeLocally(batch: run.records, &context)
+            if failure == nil { transactions[id]?.stage = .writing }
+            return conclude(id, failure, &context, &replica)
+        }
+        // A transaction that writes one key is atomic without a commit record.
+        guard run.records.count > 1, let commit = run.commit,
             context.configuration.plantedBug != .partialTransactions
         else { return writeRecords(of: id, &context) }
         writeCommitRecord(
@@ -261,25 +261,34 @@ extension AtomicCommands {
             if run.records.count > 1, let commit = run.commit {
                 deleteCommitRecord(commit, &context)
             }
-            // The blocking command wrote only bookkeeping, such as a new consumer, and found no
-            // data.
-            if run.transaction.blockTimeout != nil, run.reply == .null {
-                return block(id, &context, &replica)
-            }
-            return finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
+            return conclude(id, nil, &context, &replica)
         }
         let isCommitted = run.stage == .writing && run.records.count > 1
         guard isCommitted || !failure.isDefinite else {
+            return conclude(id, failure, &context, &replica)
+        }
+        let result: Failure.Outcome = isCommitted ? .committed : .unknown
+        finishTransaction(
+            id, .failure(Failure(failure.code, cause: failure.cause, outcome: result)),
+            isResolved: false, &context, &replica)
+    }
+
+    /// Ends an attempt that wrote all of its records or, with a failure, none of them.
+    private mutating func conclude(
+        _ id: UInt64, _ failure: Failure?, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let run = transactions[id] else { return }
+        if let failure {
             return failure.code == .conflict
                 ? retryAfterConflict(id, &context, &replica)
                 : finishTransaction(id, .failure(failure), &context, &replica)
         }
-        // A single node writes no commit record, so nothing completes the writes that failed.
-        let result: Failure.Outcome =
-            !isCommitted ? .unknown : context.isSoleOwner ? .partial : .committed
-        finishTransaction(
-            id, .failure(Failure(failure.code, cause: failure.cause, outcome: result)),
-            isResolved: false, &context, &replica)
+        // The blocking command wrote only bookkeeping, such as a new consumer, and found no data.
+        if run.transaction.blockTimeout != nil, run.reply == .null {
+            return block(id, &context, &replica)
+        }
+        finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
     }
 
     /// Releases the transaction's locks (intents) on the keys that it does not write, and its

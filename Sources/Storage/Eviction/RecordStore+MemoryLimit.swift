@@ -3,8 +3,12 @@ extension RecordStore {
     /// may use three quarters of the limit; the rest is headroom for dead bytes and compaction. A
     /// tombstone that is no larger than the record it replaces is always admitted.
     func admits(_ size: Int, replacing stored: RecordView?, isTombstone: Bool) -> Bool {
+        admits(size, freeing: stored?.footprint ?? 0, isTombstone: isTombstone)
+    }
+
+    /// Like `admits(_:replacing:isTombstone:)`, for records that replace `old` bytes in all.
+    func admits(_ size: Int, freeing old: Int, isTombstone: Bool) -> Bool {
         guard let limit = configuration.memoryLimit else { return true }
-        let old = stored?.footprint ?? 0
         if isTombstone, old >= size { return true }
         let live = liveBytes + size - old
         // Up to a bound, tombstones awaiting a purge do not count against live data. Deletes get an
