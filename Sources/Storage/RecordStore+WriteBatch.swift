@@ -34,13 +34,25 @@ extension RecordStore {
         }
         // One allocation reserves the memory and the log space of all records. Compaction and
         // eviction must not scan that space before it is filled.
-        guard var address = segments.append(size) else { return .overloaded }
+        guard var address = allocateBatch(of: size) else { return .overloaded }
         for record in records {
             address = record.withSource { write($0, inBatchAt: address) }
         }
         expiryScan.appended += size
         compactInProportion(to: size)
         return .accepted
+    }
+
+    /// Allocates space for `size` bytes of records. In a persistent store a `BatchHeader` precedes
+    /// them.
+    private mutating func allocateBatch(of size: Int) -> RecordAddress? {
+        guard segmentLog != nil else { return segments.append(size) }
+        return BatchHeader.record(forBatchOf: size).withSource { header in
+            guard let address = segments.append(header.size + size) else { return nil }
+            RecordWriter.write(header, at: segments.bases.pointer(address))
+            markDead(address, header.size)
+            return RecordAddress(segment: address.segment, offset: address.offset + header.size)
+        }
     }
 
     /// Writes one record of a batch, and returns the address of the next.

@@ -140,6 +140,46 @@ struct PersistenceTests {
         #expect(large == .overloaded && Self.contents(store) == before)
     }
 
+    @Test(
+        "a kill at any byte of the log leaves the state after a whole number of writes",
+        arguments: [10, 400])
+    func killedBatch(valueSize: Int) {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        var states = [Self.contents(store)]
+        // Larger batches get segments of their own, which the next batch frees.
+        for round in [1, 2, 3] {
+            _ = Self.put(round, 2 * round, "single", in: &store)
+            states.append(Self.contents(store))
+            _ = store.merge(batch: Self.batch(clock: UInt64(2 * round + 1), valueSize: valueSize))
+            states.append(Self.contents(store))
+        }
+        var writes: [(serial: UInt64, bytes: [UInt8])] = []
+        store.drainUnpersisted { serial, _, bytes in writes.append((serial, Array(bytes))) }
+        var seen: Set<Int?> = []
+        for (serial, bytes) in writes {
+            for start in stride(from: 0, to: bytes.count, by: 40) {
+                log.files[serial]? += bytes[start...].prefix(40)
+                var next = Self.store(InMemorySegmentLog())
+                _ = Self.adopt(log, into: &next)
+                seen.insert(states.firstIndex(of: Self.contents(next)))
+            }
+        }
+        #expect(!seen.contains(nil) && seen.isSuperset(of: [2, 4, 6]))
+    }
+
+    @Test("a batch that is damaged after a checkpoint keeps its other records")
+    func damagedBatch() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        _ = store.merge(batch: Self.batch(clock: 1, valueSize: 10))
+        log.write(&store)
+        log.files = log.files.mapValues { Array($0.dropLast(16)) }
+        var next = Self.store(InMemorySegmentLog())
+        _ = Self.adopt(log, dead: store.deadRecords, into: &next)
+        #expect(Self.contents(next).count == 3)
+    }
+
     @Test("a purged key does not reappear from a value in an older segment")
     func purged() {
         let log = InMemorySegmentLog()

@@ -33,6 +33,8 @@ package struct PersistedSegment: Sendable {
     /// The number of non-zero bytes after the last valid record, left by a torn write. Counted in
     /// units of eight.
     package private(set) var tornBytes = 0
+    /// The byte ranges, from the `BatchHeader` on, of the write batches that lack a record.
+    private(set) var incompleteBatches: [Range<Int>] = []
 
     /// Scans the entire segment and validates each record's checksum.
     package init(serial: UInt64, segment: MemorySegment, isCold: Bool = false) {
@@ -41,10 +43,14 @@ package struct PersistedSegment: Sendable {
         self.isCold = isCold
         let bytes = UnsafeRawBufferPointer(segment.buffer)
         var offset = 0
+        var batches: [Range<Int>] = []
         while offset < bytes.count {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[offset...])
             if let record = RecordView.validated(rest, checkingCRC: true) {
                 if offset > tail { corrupt.append(tail..<offset) }
+                if let size = BatchHeader.batchSize(record) {
+                    batches.append(offset..<offset + record.size + size)
+                }
                 offset += record.size
                 (tail, tornBytes) = (offset, 0)
                 count += 1
@@ -59,6 +65,9 @@ package struct PersistedSegment: Sendable {
                     bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self) == 0
                 { offset += 8 }
             }
+        }
+        incompleteBatches = batches.filter { [tail, corrupt] batch in
+            batch.upperBound > tail || corrupt.contains { $0.overlaps(batch) }
         }
     }
 }
@@ -165,6 +174,7 @@ extension RecordStore {
     package mutating func adopt(_ persisted: PersistedSegment, dead: DeadRecordBitmap)
         -> SegmentRestoreResult
     {
+        let dead = persisted.addingIncompleteBatches(to: dead)
         var outcome = SegmentRestoreResult()
         outcome.corrupt = persisted.corrupt
         outcome.tornBytes = persisted.tornBytes

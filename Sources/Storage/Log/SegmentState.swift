@@ -24,8 +24,7 @@ struct SegmentState {
     var tail = 0
     /// The total size of the records that the index no longer points at.
     var deadBytes = 0
-    /// The offset up to which the segment has been passed to the write-ahead log (`SegmentLog`).
-    var persistedOffset = 0
+    /// Whether some bytes have not been passed to the write-ahead log (`SegmentLog`) yet.
     var hasUnpersistedBytes = false
     var isOpen = false
     var queue = SegmentCategory.new

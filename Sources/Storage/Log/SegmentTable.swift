@@ -39,8 +39,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any SegmentLog)?
     private var isPersistent = false
-    /// The numbers of the segments with bytes not yet passed to the log.
-    private var unpersisted: [Int] = []
+    private var unpersisted = UnpersistedRanges()
     /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
@@ -81,6 +80,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             guard let number = add(MemorySegment(bytes: newSegmentSize(for: size)), queue) else {
                 return nil
             }
+            defer { unpersisted.splitOpenSegments(states) }
             return allocate(size, from: number)
         }
         let number = open[queue.rawValue]
@@ -190,7 +190,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     mutating func removeAll() {
         if isPersistent { freed += states.filter { $0.holdsFullRecords }.map(\.serial) }
-        unpersisted = []
+        unpersisted.removeAll()
         states = [SegmentState()]
         bases.pointers.update(repeating: nil, count: basesCapacity)
         freeNumbers = []
@@ -206,7 +206,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         let offset = states[number].tail
         if isPersistent, !states[number].hasUnpersistedBytes, states[number].queue != .stubs {
             states[number].hasUnpersistedBytes = true
-            unpersisted.append(number)
+            unpersisted.begin(number, states[number])
         }
         states[number].tail += size
         let start = bases.pointer(RecordAddress(segment: number, offset: offset))
@@ -300,6 +300,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         var state = SegmentState()
         swap(&state, &states[number])
         if isPersistent, state.holdsFullRecords { freed.append(state.serial) }
+        if state.hasUnpersistedBytes { unpersisted.end(number, at: state.tail) }
         bases.pointers[number] = nil
         freeNumbers.append(number)
         count -= 1
@@ -354,25 +355,24 @@ extension SegmentTable {
         lastSerial = max(lastSerial, next - 1)
     }
 
-    var hasUnpersisted: Bool { !unpersisted.isEmpty }
+    var hasUnpersisted: Bool { !unpersisted.entries.isEmpty }
 
     /// Passes all bytes not yet written to the log to `body`, and marks them as persisted.
     mutating func drainUnpersisted(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {
-        for number in unpersisted where !states[number].isFree && states[number].hasUnpersistedBytes
-        {
-            let (start, end) = (states[number].persistedOffset, states[number].tail)
+        for range in unpersisted.entries {
+            let count = (range.end ?? states[range.number].tail) - range.start
             let bytes = UnsafeRawBufferPointer(
-                start: bases.pointers[number].unsafelyUnwrapped + start, count: end - start)
-            if end > start { body(states[number].serial, start, bytes) }
-            states[number].persistedOffset = end
-            states[number].hasUnpersistedBytes = false
+                start: range.segment.base + range.start, count: count)
+            if count > 0 { body(range.serial, range.start, bytes) }
+            if range.end == nil { states[range.number].hasUnpersistedBytes = false }
         }
-        unpersisted.removeAll(keepingCapacity: true)
+        unpersisted.removeAll()
     }
 
     mutating func takeFreed() -> [UInt64] {
+        unpersisted.remove(serials: freed)
         defer { freed = [] }
         return freed
     }
@@ -413,7 +413,6 @@ extension SegmentTable {
         lastSerial = max(lastSerial, persisted.serial)
         guard let number = add(persisted.segment, persisted.serial, .main) else { return nil }
         states[number].tail = persisted.tail
-        states[number].persistedOffset = persisted.tail
         guard !persisted.isCold else {
             mappedBytes -= persisted.segment.footprint
             states[number].isCold = true
