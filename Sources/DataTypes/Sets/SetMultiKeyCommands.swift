@@ -12,7 +12,7 @@ extension TransactionContext {
                 _ = try AtomicCommand.elements(try transaction.value(of: try arguments[2]), .set)
                 let reply = transaction.perform([Array("srem".utf8), try arguments[1], member])
                 guard reply == .integer(1) else { return reply }
-                _ = transaction.perform([Array("sadd".utf8), try arguments[2], member])
+                try transaction.require([Array("sadd".utf8), try arguments[2], member])
                 return reply
             }
         ]

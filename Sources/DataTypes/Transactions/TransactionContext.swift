@@ -22,6 +22,8 @@ package struct TransactionContext: Sendable {
     private let database: Int
     private let isReadOnly: Bool
     package let context: AtomicCommand.Context
+    /// The values that the running command has replaced, oldest first; nil between commands.
+    private var undoLog: [(key: Key, value: StoredValue??)]?
 
     package init(
         _ values: [Key: StoredValue?], keysByPattern: [[UInt8]: [Key]] = [:], database: Int = 0,
@@ -34,9 +36,27 @@ package struct TransactionContext: Sendable {
         self.context = context
     }
 
-    /// Executes one command. Once `missingInput` is set, later commands are skipped.
+    /// Executes one command. A command that fails or lacks input changes no value. Once
+    /// `missingInput` is set, later commands are skipped.
     package mutating func perform(_ command: [[UInt8]]) -> CommandReply {
         guard missingInput == nil else { return Self.missingInputReply }
+        // A step of a multi-key command is undone together with that command.
+        guard undoLog == nil else { return execute(command) }
+        undoLog = []
+        let reply = execute(command)
+        let replaced = undoLog.take() ?? []
+        if case .error = reply {
+            for (key, value) in replaced.reversed() { values[key] = value }
+        }
+        return reply
+    }
+
+    /// Executes a single-key command as a step of a multi-key command, which fails if the step does.
+    mutating func require(_ command: [[UInt8]]) throws(CommandFailure) {
+        if case .error(let text) = perform(command) { throw CommandFailure(text: text) }
+    }
+
+    private mutating func execute(_ command: [[UInt8]]) -> CommandReply {
         var arguments = command
         arguments[0] = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
         let name = String(decoding: arguments[0], as: UTF8.self)
@@ -162,10 +182,15 @@ package struct TransactionContext: Sendable {
             let remaining = Set(value?.chunkNames ?? [])
             for name in old.chunkNames where !remaining.contains(name) {
                 let chunk = ChunkedList.chunkKey(of: name, in: key)
-                if values[chunk] != nil { values[chunk] = .some(nil) }
+                if values[chunk] != nil { update(chunk, to: nil) }
             }
         }
-        values[key] = .some(value)
+        update(key, to: value)
+    }
+
+    private mutating func update(_ key: Key, to value: StoredValue?) {
+        let old = values.updateValue(value, forKey: key)
+        undoLog?.append((key, old))
     }
 
     /// Returns the contents of the collection's loaded chunks, by name.
