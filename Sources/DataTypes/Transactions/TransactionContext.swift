@@ -51,7 +51,7 @@ package struct TransactionContext: Sendable {
         return reply
     }
 
-    /// Executes a single-key command as a step of a multi-key command, which fails if the step does.
+    /// Executes a single-key command as a step of a multi-key command, and throws its error.
     mutating func require(_ command: [[UInt8]]) throws(CommandFailure) {
         if case .error(let text) = perform(command) { throw CommandFailure(text: text) }
     }
