@@ -390,7 +390,7 @@ extension Version {
 
 extension StoredValue {
     init(_ record: Record) {
-        self.init(record.value, record.contentType, expiry: record.expiry)
+        self.init(recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
     }
 }
 
@@ -398,9 +398,10 @@ extension Record {
     /// Creates the record for a command's result, with the ballot as its version. A nil value gives
     /// a tombstone.
     init(_ key: Key, _ value: StoredValue?, _ ballot: Version) {
+        let contents = value?.recordContents
         self.init(
             key: key, version: ballot, kind: value == nil ? .tombstone : .value,
-            expiry: value?.expiry, contentType: value?.contentType ?? .bytes,
-            value: value?.bytes ?? [])
+            expiry: contents?.expiry, contentType: value?.contentType ?? .bytes,
+            value: contents?.bytes ?? [])
     }
 }

@@ -226,7 +226,7 @@ extension RedisConnection {
     /// happens just after a collection was split into chunks. Returns true if it retried.
     func retryIfChunked(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
         guard let (atomicCommand, key) = queue.pendingRead(number) else { return false }
-        var value: StoredValue? = StoredValue(entry.value, entry.contentType, expiry: entry.expiry)
+        var value: StoredValue? = StoredValue(entry)
         _ = encoder.result(of: atomicCommand, on: &value)
         guard value?.missingChunks.isEmpty == false else { return false }
         node.recordChunkedKey(key)

@@ -68,7 +68,7 @@ struct ReplyEncoder {
     }
 
     private func result(of command: AtomicCommand, on entry: Entry?) -> CommandReply {
-        var value = entry.map { StoredValue($0.value, $0.contentType, expiry: $0.expiry) }
+        var value = entry.map { StoredValue($0) }
         return result(of: command, on: &value)
     }
 
@@ -162,14 +162,14 @@ struct ReplyEncoder {
         remaining entry: Entry?, _ milliseconds: Bool, _ output: inout IOBuffer
     ) {
         guard let entry else { return output.appendInteger(-2) }
-        guard let expiry = entry.expiry else { return output.appendInteger(-1) }
+        guard let expiry = StoredValue(entry).expiry else { return output.appendInteger(-1) }
         let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
         output.appendInteger(milliseconds ? ttl : (ttl + 500) / 1000)
     }
 
     private func append(time entry: Entry?, _ milliseconds: Bool, _ output: inout IOBuffer) {
         guard let entry else { return output.appendInteger(-2) }
-        guard let expiry = entry.expiry else { return output.appendInteger(-1) }
+        guard let expiry = StoredValue(entry).expiry else { return output.appendInteger(-1) }
         output.appendInteger(milliseconds ? expiry.milliseconds : expiry.milliseconds / 1000)
     }
 

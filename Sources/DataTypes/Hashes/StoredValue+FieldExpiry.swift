@@ -1,0 +1,73 @@
+package import GrepvineDistCore
+
+/// Converts between a value and the contents of its record, which differ only for an unchunked hash
+/// whose fields all expire.
+///
+/// The record of such a hash expires with its last field, so that replicas, KEYS, grep and every
+/// other reader see the key disappear without parsing it. If the key has an expiry of its own that
+/// is not earlier, that time is kept in a fourth column of the last line.
+extension StoredValue {
+    /// Creates the value that a record holds, with the key's own expiry.
+    package init(recordBytes bytes: [UInt8], _ type: ContentType, recordExpiry: WallTime?) {
+        guard type == .hash, recordExpiry != nil, let hash = ExpiringHash(bytes),
+            hash.lastFieldExpiry == recordExpiry
+        else {
+            self.init(bytes, type, expiry: recordExpiry)
+            return
+        }
+        self.init(hash.text(keyExpiry: nil), type, expiry: hash.keyExpiry)
+    }
+
+    package init(_ entry: Entry) {
+        self.init(recordBytes: entry.value, entry.contentType, recordExpiry: entry.expiry)
+    }
+
+    /// The bytes and the expiry of the record that stores this value.
+    package var recordContents: (bytes: [UInt8], expiry: WallTime?) {
+        let bytes = bytes
+        guard contentType == .hash, let hash = ExpiringHash(bytes) else { return (bytes, expiry) }
+        if let expiry, expiry < hash.lastFieldExpiry { return (bytes, expiry) }
+        return (hash.text(keyExpiry: expiry), hash.lastFieldExpiry)
+    }
+}
+
+/// The text of a hash in which every field has an expiry.
+private struct ExpiringHash {
+    private(set) var lastFieldExpiry = WallTime(milliseconds: .min)
+    /// The time in the fourth column of the last line, if there is one.
+    private(set) var keyExpiry: WallTime?
+    private let lines: [UInt8]
+    /// The offset at which the third column of the last line ends.
+    private var endOfFields = 0
+
+    /// Returns nil at the first field that has no expiry. Tabs and line feeds in the data are
+    /// escaped, so each one in the text is a separator.
+    init?(_ lines: [UInt8]) {
+        guard lines.last == CollectionTextCodec.lineFeed else { return nil }
+        self.lines = lines
+        var (start, column) = (0, 0)
+        for (index, byte) in lines.enumerated()
+        where byte == CollectionTextCodec.tab || byte == CollectionTextCodec.lineFeed {
+            if column >= 2 {
+                guard let number = Int64(decimal: Array(lines[start..<index])) else { return nil }
+                let time = WallTime(milliseconds: number)
+                keyExpiry = column == 2 ? nil : time
+                if column == 2 {
+                    (lastFieldExpiry, endOfFields) = (max(lastFieldExpiry, time), index)
+                }
+            } else if byte == CollectionTextCodec.lineFeed {
+                return nil
+            }
+            (start, column) = (index + 1, byte == CollectionTextCodec.tab ? column + 1 : 0)
+        }
+    }
+
+    /// Returns the text with the given time in the fourth column, or without that column.
+    func text(keyExpiry time: WallTime?) -> [UInt8] {
+        guard time != keyExpiry else { return lines }
+        var text = Array(lines[..<endOfFields])
+        if let time { text += [CollectionTextCodec.tab] + String(time.milliseconds).utf8 }
+        text.append(CollectionTextCodec.lineFeed)
+        return text
+    }
+}
