@@ -17,6 +17,8 @@ final class LuaScriptRun {
     /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
     /// make the reply arbitrarily large.
     private var replyElements = 0
+    /// Whether the script ran to its end without raising an error.
+    private var hasReturned = false
     /// Supplies assumed values for keys that the script accesses but the node has not fetched yet,
     /// so that the script can continue. If nil, the script is rerun after each such key is fetched.
     private let assume: ScriptAssumption?
@@ -26,20 +28,15 @@ final class LuaScriptRun {
         self.assume = assume
     }
 
-    /// Runs a script with the given `KEYS` and `ARGV`. If the script fails, its writes are
-    /// discarded.
+    /// Runs a script with the given `KEYS` and `ARGV`. If the script raises an error, its writes
+    /// are discarded. A script that returns an error reply keeps them.
     static func run(
         _ text: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
         in context: inout TransactionContext, assuming assume: ScriptAssumption? = nil
     ) -> CommandReply {
         let run = LuaScriptRun(context, assume)
         let reply = run.run(text, keys, arguments)
-        guard run.context.missingInput == nil else {
-            context = run.context
-            return reply
-        }
-        if case .error = reply { return reply }
-        context = run.context
+        if run.hasReturned || run.context.missingInput != nil { context = run.context }
         return reply
     }
 
@@ -71,6 +68,7 @@ final class LuaScriptRun {
             return .error(
                 Self.withErrorPrefix(scriptError.map { Array($0.utf8) } ?? string(-1, state)))
         }
+        hasReturned = true
         return reply(-1, state, depth: 0)
     }
 

@@ -136,6 +136,21 @@ struct ScriptTests {
         #expect(client.call("GET", "k") == "$3\r\nold\r\n")
     }
 
+    @Test(
+        "a script that returns an error reply writes exactly once",
+        arguments: [
+            "redis.error_reply('BUSY later')", "redis.pcall('nonsense')",
+            "{err = '\(ScriptError.needsTransaction)'}",
+        ], [["0"], ["1", "n"], ["2", "n", "other"]])
+    func errorReplyKeepsWrites(_ result: String, _ keys: [String]) {
+        let command = ["EVAL", "redis.call('incr', 'n') return \(result)"] + keys
+        #expect(client.complete(command).hasPrefix("-"))
+        #expect(client.call("GET", "n") == "$1\r\n1\r\n")
+        for queued in [["WATCH", "n"], ["MULTI"], command] { _ = client.complete(queued) }
+        #expect(client.complete(["EXEC"]).hasPrefix("*1\r\n-"))
+        #expect(client.call("GET", "n") == "$1\r\n2\r\n")
+    }
+
     @Test("a script with thousands of undeclared keys needs only a few reruns")
     func manyKeys() {
         _ = client.call("SET", "n1", "5")

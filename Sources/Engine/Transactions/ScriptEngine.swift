@@ -4,7 +4,8 @@ package import GrepvineDistCore
 /// An interpreter for EVAL scripts (design decision 0057). It must be deterministic: a node runs a
 /// script again whenever the script needs a key that has not been read yet.
 package protocol ScriptEngine: Sendable {
-    /// Runs a script with `KEYS` and `ARGV`. A script that fails leaves `transaction` unchanged.
+    /// Runs a script with `KEYS` and `ARGV`. A script that raises an error leaves `transaction`
+    /// unchanged; one that returns an error reply does not.
     ///
     /// - Parameter assume: Supplies values for unread keys. If nil, the script stops at the first
     ///   such key.
@@ -42,9 +43,10 @@ extension ScriptEngine {
             command.arguments[1], keys: [key.bytes], arguments: command.arguments[2...],
             in: &transaction,
             assuming: nil)
-        guard transaction.missingInput == nil, transaction.messages.isEmpty else {
-            return .error(ScriptError.needsTransaction)
-        }
+        // A script that itself returns this error is rerun too, so it must not write here.
+        let declined = CommandReply.error(ScriptError.needsTransaction)
+        guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined
+        else { return declined }
         value = transaction.values[key] ?? nil
         return reply
     }

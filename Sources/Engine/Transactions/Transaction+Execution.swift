@@ -57,22 +57,20 @@ extension Transaction {
         _ engine: (any ScriptEngine)?,
         _ assume: @escaping ScriptAssumption
     ) -> CommandReply {
-        // A single-key command changes nothing when it fails, so it needs no snapshot.
-        let before =
-            TransactionContext.keyPositions(of: command).count == 1 ? nil : transactionContext
-        let reply: CommandReply
         if command.count > 2, String(decoding: command[0], as: UTF8.self).lowercased() == "eval",
             let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
         {
-            reply =
-                engine?.run(
-                    command[1], keys: Array(command[3..<3 + Int(count)]),
-                    arguments: command[(3 + Int(count))...], in: &transactionContext,
-                    assuming: assume)
+            // The engine decides whether the script's writes are kept.
+            return engine?.run(
+                command[1], keys: Array(command[3..<3 + Int(count)]),
+                arguments: command[(3 + Int(count))...], in: &transactionContext,
+                assuming: assume)
                 ?? .error(ScriptError.noEngine)
-        } else {
-            reply = transactionContext.perform(command)
         }
+        // A single-key command changes nothing when it fails, so it needs no snapshot.
+        let before =
+            TransactionContext.keyPositions(of: command).count == 1 ? nil : transactionContext
+        let reply = transactionContext.perform(command)
         if let before, case .error = reply, transactionContext.missingInput == nil {
             transactionContext = before
         }

@@ -75,6 +75,7 @@ extension RedisConnection {
             default:
                 if case .atomic(_, _, let transaction?) = pendingCommand.requestKind {
                     transactions[id.number] = transaction
+                    singleKeyScript = id.number
                 }
                 let (request, size) = request(pendingCommand.requestKind, index, arguments, node)
                 queue.append(
@@ -204,7 +205,8 @@ extension RedisConnection {
         guard var transaction = transactions[number] else { return false }
         let request = RequestID(session: id, number: number)
         switch response {
-        case .atomic(.error(ScriptError.needsTransaction), _): break
+        case .atomic(.error(ScriptError.needsTransaction), _) where number == singleKeyScript:
+            singleKeyScript = nil
         // FLUSHDB either needs another round of deletions, or has found that no other database has
         // keys and can use FLUSHALL.
         case .atomic(TransactionContext.moreKeysReply, _):

@@ -42,6 +42,9 @@ package final class RedisConnection {
     @exclusivity(unchecked) var barrierRequest: UInt64?
     /// Scripts and transactions in flight, by request number.
     @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
+    /// The request number of the latest script that was sent as a single-key atomic command, until
+    /// it is rerun as a transaction.
+    var singleKeyScript: UInt64?
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
     @exclusivity(unchecked) var replay = RequeuedCommands()
