@@ -19,7 +19,7 @@ struct RunningTransaction {
     let request: RequestID
     var transaction: Transaction
     /// When the transaction stops retrying or blocking and replies to the client.
-    let deadline: Instant
+    var deadline: Instant
     var stage = Stage.reading
     /// Number of reads or writes in flight.
     var outstanding = 0
@@ -424,14 +424,14 @@ extension AtomicCommands {
     }
 
     /// Cancels the transactions of a disconnected client. Transactions that have started to write
-    /// continue.
+    /// continue, but neither retry nor block again.
     mutating func cancelTransactions(
         of session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         for id in transactions.keys.sorted() {
-            guard let run = transactions[id], run.request.session == session,
-                run.stage == .reading
-            else { continue }
+            guard let run = transactions[id], run.request.session == session else { continue }
+            transactions[id]?.deadline = context.now.instant
+            guard run.stage == .reading else { continue }
             releaseIntents(id, &context, &replica)
             transactions[id] = nil
         }

@@ -377,6 +377,17 @@ package final class RedisConnection {
             + " lib-name=\(state.library.name) lib-ver=\(state.library.version)\n"
     }
 
+    /// Stops executing commands, for CLIENT KILL. Replies that are about to arrive are still sent.
+    /// A command that is blocked or not fully submitted would never complete, so it is cancelled.
+    package func kill(node: inout Node) {
+        isClosing = true
+        guard isBlocked || isMidCommand else { return }
+        (pendingCommand, barrierRequest) = (nil, nil)
+        (transactions, keyCollectors) = ([:], [:])
+        queue.removeAll()
+        node.handle(.sessionClosed(id), at: node.now)
+    }
+
     /// Releases the memory that the decoder allocated for commands with many arguments. Call this
     /// when the connection is idle.
     package func shrink() { decoder.shrink() }

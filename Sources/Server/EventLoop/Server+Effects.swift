@@ -119,14 +119,14 @@ extension Server {
     }
 
     /// Implements CLIENT KILL: replies to the requester, then closes the matching clients once
-    /// their pending replies are sent.
+    /// their pending replies are sent. A blocked client is closed at once.
     private func disconnect(_ filter: ClientFilter, for id: RequestID) {
         guard let requester = sessions[id.session] else { return }
         let clients = matchingClients(filter)
         requester.deliver(.atomic(.count(clients.count), .zero), id.number, node: &node)
         markDirty(requester)
         for session in clients {
-            session.isClosing = true
+            session.kill(node: &node)
             markDirty(session)
         }
     }

@@ -166,6 +166,12 @@ final class ServerSession {
         resp?.deliver(text, number, node: &node, output: &connection.output)
     }
 
+    /// Ends a Redis client's session for CLIENT KILL.
+    func kill(node: inout Node) {
+        resp?.kill(node: &node)
+        isClosing = true
+    }
+
     /// Returns this connection's CLIENT LIST line, or nil if it is not a Redis connection.
     func summary(_ subscriptions: Subscriptions, now: Instant) -> String? {
         resp?.clientListLine(subscriptions, now: now)
