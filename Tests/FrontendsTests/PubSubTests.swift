@@ -35,6 +35,30 @@ struct PubSubTests {
         #expect(client.call("UNSUBSCRIBE") == "*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n")
     }
 
+    @Test(
+        "a message is sent only after the write before it has completed",
+        arguments: ["SET k v", "HSET k f v", "DEL k"], ["PUBLISH", "SPUBLISH", "\r\nPUBLISH"])
+    func followsWrite(_ write: String, _ publish: String) {
+        let cluster = ThreeNodeCluster()
+        var reply = cluster.client.send("\(write)\r\n\(publish) news x\r\n".utf8)
+        #expect(cluster.exchange()[.publish] == nil)
+        var messages = 0
+        for _ in 0..<4 {
+            reply += cluster.client.proceed()
+            messages += cluster.exchange()[.publish] ?? 0
+        }
+        #expect(messages == 2)
+        #expect(reply.split(separator: "\r\n").dropFirst() == [":0"])
+        #expect(cluster.client.unread == 0)
+    }
+
+    @Test("consecutive messages do not wait for each other's replies")
+    func pipelinedMessages() {
+        let cluster = ThreeNodeCluster()
+        _ = cluster.client.send("PUBLISH a 1\r\nSPUBLISH a 2\r\nPUBLISH b 3\r\n".utf8)
+        #expect(cluster.exchange()[.publish] == 6)
+    }
+
     @Test("shard channels are separate from regular channels")
     func shards() {
         _ = client.call("HELLO", "3")

@@ -26,6 +26,8 @@ struct PendingCommand {
         /// Scans the keyspace of the cluster.
         case scan(KeyScan)
         case flush
+        /// Publishes a message to the channel, whose name gets this prefix.
+        case publish(channelPrefix: [UInt8])
     }
 
     let requestKind: RequestKind
@@ -35,6 +37,8 @@ struct PendingCommand {
     /// If true, the command starts after all earlier commands have completed, and later commands
     /// wait for its reply.
     let isBarrier: Bool
+    /// If true, the command starts after all earlier commands have completed.
+    let waitsForEarlierCommands: Bool
     var sentCount = 0
     /// The request number of the command's first request.
     var firstRequestNumber: UInt64 = 0
@@ -47,12 +51,13 @@ struct PendingCommand {
 
     init(
         _ requestKind: RequestKind, _ format: ReplyFormat, requestCount: Int,
-        isBarrier: Bool = false
+        isBarrier: Bool = false, waitsForEarlierCommands: Bool = false
     ) {
         self.requestKind = requestKind
         self.format = format
         self.requestCount = requestCount
         self.isBarrier = isBarrier
+        self.waitsForEarlierCommands = isBarrier || waitsForEarlierCommands
     }
 
     /// Marks the command as failed if request `number` is one of its own.

@@ -55,9 +55,7 @@ extension RedisConnection {
                 return true
             }
             guard queue.hasCapacity, output.count < Self.outputHighWaterMark else { return false }
-            guard !pendingCommand.isBarrier || pendingCommand.sentCount > 0 || queue.isEmpty else {
-                return false
-            }
+            guard !mustWaitForEarlierCommands(pendingCommand) else { return false }
             guard node.canAcceptRequests else {
                 isThrottled = true
                 return false
@@ -68,6 +66,11 @@ extension RedisConnection {
             pendingCommand.sentCount += 1
             switch pendingCommand.requestKind {
             case .scan(let keyScan): begin(keyScan, id, node: &node)
+            case .publish(let prefix):
+                lastPublish = id.number
+                queue.append(pendingCommand.format, state.version)
+                node.pubSub.publish(
+                    Array(arguments[2]), to: prefix + Array(arguments[1]), id, &node.context)
             case .transaction(let transaction):
                 transactions[id.number] = transaction
                 queue.append(pendingCommand.format, state.version)
@@ -85,6 +88,16 @@ extension RedisConnection {
             }
         }
         return true
+    }
+
+    private func mustWaitForEarlierCommands(_ command: PendingCommand) -> Bool {
+        guard command.waitsForEarlierCommands, command.sentCount == 0, !queue.isEmpty else {
+            return false
+        }
+        // Consecutive messages are pipelined. The previous one has already waited for the commands
+        // before it, and each peer receives messages in the order in which they were sent.
+        guard case .publish = command.requestKind else { return true }
+        return lastPublish != queue.nextNumber &- 1
     }
 
     /// Builds request `index` of a command. Also returns the number of bytes that it is expected to
@@ -111,7 +124,7 @@ extension RedisConnection {
                     Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
                     state.writeLevel), value.count
             )
-        case .flush, .transaction, .scan: return (.flush, 0)
+        case .flush, .transaction, .scan, .publish: return (.flush, 0)
         case .explain: return (.explain(Key(Array(arguments[1]))), 0)
         case .get, .delete, .expire: break
         }

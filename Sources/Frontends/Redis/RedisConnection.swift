@@ -40,6 +40,8 @@ package final class RedisConnection {
     @exclusivity(unchecked) private var needsGeneralPath = false
     /// The number of a request that must complete before any later command starts.
     @exclusivity(unchecked) var barrierRequest: UInt64?
+    /// The request number of the latest PUBLISH or SPUBLISH.
+    var lastPublish: UInt64?
     /// Scripts and transactions in flight, by request number.
     @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
     /// The request number of the latest script that was sent as a single-key atomic command, until
@@ -111,7 +113,7 @@ package final class RedisConnection {
     package var wantsInput: Bool {
         !isClosing && !isThrottled && queue.hasCapacity && !isWaitingForBarrier
             && !coldValueWait.isWaiting
-            && (pendingCommand?.isBarrier != true || queue.isEmpty)
+            && (pendingCommand?.waitsForEarlierCommands != true || queue.isEmpty)
     }
 
     /// True while a command that must complete before any later command starts is waiting for its
@@ -155,7 +157,11 @@ package final class RedisConnection {
                 }
                 execute(parsed, node: &node, output: &output)
                 if replay.remaining > 0, replay.commands == nil { advanceReplay(position) }
-                if pendingCommand != nil { break }
+                if pendingCommand != nil {
+                    // The command must be at the head of the input, also after empty lines.
+                    consumed = parsed.end - parsed.command.length
+                    break
+                }
                 consumed = parsed.end
                 if replay.commands != nil || isWaitingForBarrier { break }
             }

@@ -83,7 +83,8 @@ enum PubSubCommands {
         client.state.isSubscribed = node.pubSub.subscriptions.count(of: client.id) > 0
     }
 
-    /// Implements PUBLISH and SPUBLISH.
+    /// Implements PUBLISH and SPUBLISH. The message is sent once the client's earlier commands have
+    /// completed, so that a subscriber can read what they wrote.
     private static func publish(
         _ client: RedisCommandContext, toShard: Bool = false, _ arguments: RESPArguments,
         node: inout Node,
@@ -96,10 +97,10 @@ enum PubSubCommands {
                         + " \(TransactionContext.maxChannelLength)")
             }
         }
-        let number = client.reserveReply(.commandReply)
-        let prefix = toShard ? Subscriptions.shardPrefix : []
-        node.pubSub.publish(
-            Array(arguments[2]), to: prefix + Array(arguments[1]), number, &node.context)
+        let command = PendingCommand(
+            .publish(channelPrefix: toShard ? Subscriptions.shardPrefix : []), .commandReply,
+            requestCount: 1, waitsForEarlierCommands: true)
+        client.submit(command, arguments, node: &node, output: output)
     }
 
     private static func confirm(
