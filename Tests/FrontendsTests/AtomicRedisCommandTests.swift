@@ -106,14 +106,41 @@ struct AtomicRedisCommandTests {
         }
     }
 
-    @Test("expiry of a watched key aborts the transaction")
-    func watchedExpiry() {
+    @Test("expiry of a watched key aborts the transaction", arguments: [200, 5000])
+    func watchedExpiry(milliseconds: Int) {
         for keys in [["a"], ["a", "b"]] {
             _ = client.call("SET", "a", "1", "PX", "100")
             _ = client.send(TestRedisClient.command(["WATCH"] + keys))
-            client.test.advance(.milliseconds(200))
+            client.test.advance(.milliseconds(milliseconds))
             _ = client.call("MULTI")
             _ = client.call("SET", keys[keys.count - 1], "2")
+            #expect(client.call("EXEC") == "*-1\r\n")
+        }
+    }
+
+    @Test("a key that expired before WATCH does not abort the transaction")
+    func expiredBeforeWatch() {
+        for keys in [["a"], ["a", "b"]] {
+            _ = client.call("SET", "a", "1", "PX", "1")
+            client.test.advance(.milliseconds(2))
+            _ = client.complete(["WATCH"] + keys)
+            client.test.advance(.seconds(3))
+            _ = client.call("MULTI")
+            _ = client.call("SET", "a", "2")
+            #expect(client.call("EXEC") == "*1\r\n+OK\r\n")
+        }
+    }
+
+    @Test("FLUSHALL of a watched key aborts the transaction", arguments: [true, false])
+    func watchedFlush(existsAtWatch: Bool) {
+        let other = TestRedisClient(client.test, id: 10)
+        for keys in [["a"], ["a", "b"]] {
+            if existsAtWatch { _ = other.call("SET", "a", "1") }
+            _ = client.complete(["WATCH"] + keys)
+            if !existsAtWatch { _ = other.call("SET", "a", "1") }
+            #expect(other.complete(["FLUSHALL"]) == "+OK\r\n")
+            _ = client.call("MULTI")
+            _ = client.call("SET", "a", "2")
             #expect(client.call("EXEC") == "*-1\r\n")
         }
     }

@@ -1,6 +1,18 @@
-import GrepvineDistCore
+package import GrepvineDistCore
+
+extension Version {
+    /// The form of a key's version that WATCH and conditional batches compare. An expired value
+    /// and the tombstone that replaces it keep the value's version, so the result also depends on
+    /// whether the key has a value.
+    package func watched(hasValue: Bool) -> Version {
+        hasValue || self == .zero ? self : Version(clock: clock, origin: ~origin)
+    }
+}
 
 extension AtomicCommand {
+    /// The command with which WATCH learns a key's version and whether the key has a value.
+    package static let watch = AtomicCommand("exists")
+
     /// Runs several commands on one key atomically. The first argument is a precondition: empty for
     /// none, `-` if the key must not exist, or the expected version. Each command follows, preceded
     /// by its argument count. The reply is null if the precondition fails.
@@ -11,7 +23,7 @@ extension AtomicCommand {
             guard value == nil else { return .null }
         } else if !condition.isEmpty {
             guard let version = Version(condition) else { throw .syntax }
-            guard context.version == version else { return .null }
+            guard context.version?.watched(hasValue: value != nil) == version else { return .null }
         }
         var collector = StoredValue.MissingChunkCollector(value)
         value?.prepare(forCommands: arguments.count / 3)

@@ -107,8 +107,7 @@ extension AtomicCommands {
         if replica.valueLength(of: key, partition) > Self.maxDryRunSize { return true }
         let stored = replica.loadRecord(key, partition, &context)
         var value = stored.flatMap { $0.isLive(at: context.now.wall) ? StoredValue($0) : nil }
-        var version = stored?.version ?? .zero
-        if stored?.kind == .value, value == nil { version = version.whenExpired }
+        let version = stored?.version ?? .zero
         return apply(batch, on: key, to: &value, version, &context).hasChanged
     }
 
@@ -147,6 +146,11 @@ extension AtomicCommands {
             missingChunks.collect(from: &value)
         }
         guard !missingChunks.rollBackIfNeeded(&value) else { return (replies, false) }
+        // WATCH pairs this reply with the round's version, so both must describe the final value.
+        // The commands of a batch are concurrent, so any of them may be ordered last.
+        for index in batch.indices where batch[index].command == .watch {
+            replies[index] = .integer(value == nil ? 0 : 1)
+        }
         // Encode the value once, for both the comparison and the write.
         value?.cacheEncoding()
         return (replies, value != before)
@@ -164,8 +168,7 @@ extension AtomicCommands {
         var version = Version.zero
         switch outcome {
         case .value(let record): (value, version) = (StoredValue(record), record.version)
-        case .tombstone(let deleted), .evicted(let deleted): version = deleted
-        case .expired(let expired): version = expired.whenExpired
+        case .tombstone(let last), .evicted(let last), .expired(let last): version = last
         case .absent: break
         case .failed(let quorumFailure):
             releasePromise(round.ballot, on: key, &context, &replica)
@@ -380,12 +383,6 @@ extension CommandQueue.Round {
         }
         return writer.bytes
     }
-}
-
-extension Version {
-    /// The version reported for this record once it has expired. It differs from the live version,
-    /// so that WATCH detects expiry as a change.
-    var whenExpired: Version { Version(clock: clock, origin: ~origin) }
 }
 
 extension StoredValue {

@@ -21,6 +21,8 @@ struct PendingFlush {
 /// (rule T5).
 struct FlushCoordinator {
     private var pending: [UInt64: PendingFlush] = [:]
+    /// Number of flushes that this node has applied since it started.
+    private(set) var appliedCount: UInt64 = 0
 
     mutating func begin(
         _ request: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -90,6 +92,7 @@ struct FlushCoordinator {
         _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
+        appliedCount += 1
         if replica.flush(upTo: limit, flushID, for: peer, context) {
             acknowledge(flushID, for: peer, &context, &replica)
         }

@@ -57,6 +57,9 @@ extension Node {
         remoteChunkedKeys.insert(hash)
     }
 
+    /// Number of FLUSHALL commands, from any node, that this node has applied since it started.
+    package var flushCount: UInt64 { flushes.appliedCount }
+
     /// Number of clients that are waiting in a blocking command such as BLPOP.
     package var blockedClients: Int { atomicCommands.transactions.values.count(where: \.isBlocked) }
 

@@ -25,6 +25,7 @@ struct RunningTransaction {
     var outstanding = 0
     /// The values read so far; nil for a key that has no value.
     var values: [Key: StoredValue?] = [:]
+    /// The versions read so far, in the form that WATCH compares.
     var versions: [Key: Version] = [:]
     var ballots: [Key: Version] = [:]
     /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
@@ -53,12 +54,11 @@ struct RunningTransaction {
         var (value, version): (StoredValue?, Version) = (nil, .zero)
         switch outcome {
         case .value(let record): (value, version) = (StoredValue(record), record.version)
-        case .tombstone(let deleted), .evicted(let deleted): version = deleted
-        case .expired(let expired): version = expired.whenExpired
+        case .tombstone(let last), .evicted(let last), .expired(let last): version = last
         case .absent, .failed: break
         }
         values[key] = .some(value)
-        versions[key] = version
+        versions[key] = version.watched(hasValue: value != nil)
         outstanding -= 1
         return outstanding == 0
     }

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
 package import GrepvineTransport
@@ -194,8 +195,8 @@ extension RedisConnection {
 
     private func recordWatchedVersions(_ count: Int) {
         for position in 0..<count {
-            if case .response(.atomic(_, let version)) = queue[position].result {
-                state.watched?.versions.append(version)
+            if case .response(.atomic(let exists, let version)) = queue[position].result {
+                state.watched?.versions.append(version.watched(hasValue: exists == .integer(1)))
             }
         }
     }

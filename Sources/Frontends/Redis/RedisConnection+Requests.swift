@@ -109,7 +109,7 @@ extension RedisConnection {
         switch requestKind {
         case .atomic(let atomicCommand, let position, _):
             return atomicRequest(atomicCommand, on: arguments[position], node)
-        case .watch: return atomicRequest(AtomicCommand("exists"), on: arguments[index + 1], node)
+        case .watch: return atomicRequest(.watch, on: arguments[index + 1], node)
         case .set(let options):
             let value = arguments[options.valueIndex]
             return (

@@ -107,7 +107,7 @@ enum TransactionCommands {
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR WATCH inside MULTI is not allowed", &output)
         }
-        var watch = client.state.watched ?? WatchState()
+        var watch = client.state.watched ?? WatchState(flushCount: node.flushCount)
         watch.keys += arguments.dropFirst().map { Key(Array($0)) }
         client.state.watched = watch
         client.submit(
@@ -127,8 +127,10 @@ enum TransactionCommands {
                 $0.appendError("EXECABORT Transaction discarded because of previous errors.")
             }
         }
-        // Abort unless WATCH obtained a version for every key.
-        guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
+        // Abort unless WATCH obtained a version for every key and the versions can be trusted.
+        guard watched.map({ $0.versions.count == $0.keys.count }) ?? true,
+            watched?.mayHaveMissedFlush(currentFlushCount: node.flushCount) != true
+        else {
             return client.reply(&output) { $0.appendNullArray(client.state.version) }
         }
         guard !multiState.commands.isEmpty || watched != nil else {
