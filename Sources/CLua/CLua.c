@@ -3,7 +3,6 @@
 #include <lauxlib.h>
 #include <lua-cjson.h>
 #include <lualib.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
@@ -73,13 +72,6 @@ static int call(lua_State *state) {
     for (int index = 1; index <= count; index++) {
         if (!lua_isstring(state, index))
             return luaL_error(state, "ERR arguments of redis.call must be strings or numbers");
-        // Format with 17 significant digits so that the double round-trips; Lua's default is 14.
-        if (lua_type(state, index) == LUA_TNUMBER) {
-            char digits[40];
-            int length = snprintf(digits, sizeof digits, "%.17g", lua_tonumber(state, index));
-            lua_pushlstring(state, digits, length);
-            lua_replace(state, index);
-        }
     }
     if (!invoke_host(state)) return 1;
     if (lua_toboolean(state, lua_upvalueindex(1))) return lua_error(state);
@@ -101,6 +93,12 @@ static int reply(lua_State *state) {
 static int ignore(lua_State *state) {
     (void)state;
     return 0;
+}
+
+// Implements `redis.replicate_commands`. A script's effects are always replicated, never its text.
+static int confirm(lua_State *state) {
+    lua_pushboolean(state, 1);
+    return 1;
 }
 
 // Subtracts the estimated encoded size of a value from `*left`, and raises an error if the value is
@@ -219,10 +217,11 @@ static int prepare(lua_State *state) {
     add(state, "log", ignore);
     lua_pushliteral(state, " sha1hex");
     add(state, "sha1hex", library);
+    lua_pushnil(state);
+    add(state, "replicate_commands", confirm);
     // These functions are no-ops: a script's writes always go to all replicas, and scripts always
     // see RESP2 replies.
-    static const char *const ignored[] = {
-        "replicate_commands", "set_repl", "setresp", "breakpoint", "debug", NULL};
+    static const char *const ignored[] = {"set_repl", "setresp", "breakpoint", "debug", NULL};
     for (const char *const *name = ignored; *name; name++) {
         lua_pushnil(state);
         add(state, *name, ignore);

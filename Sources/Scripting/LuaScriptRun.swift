@@ -140,7 +140,10 @@ final class LuaScriptRun {
         if lua_type(state, 1) == LUA_TSTRING, string(1, state).first == UInt8(ascii: " ") {
             return callLibrary(state, count)
         }
-        let command = (1...count).map { string($0, state) }
+        let command = (1...count).map { index in
+            lua_type(state, index) == LUA_TNUMBER
+                ? Array(Self.argument(lua_tonumber(state, index)).utf8) : string(index, state)
+        }
         var reply = context.performInScript(command)
         while let assume, case .keys(let keys)? = context.missingInput {
             assume(keys, &context)
@@ -152,6 +155,18 @@ final class LuaScriptRun {
         }
         push(reply, state)
         return 0
+    }
+
+    /// Formats a number as Valkey passes it to a command: with the fewest digits that round-trip.
+    /// Lua's own conversion would keep only 14 digits.
+    private static func argument(_ number: Double) -> String {
+        if number.isNaN { return number.sign == .minus ? "-nan" : "nan" }
+        guard number.magnitude > 0x1p62 else {
+            return Int64(exactly: number).map { String($0) } ?? number.shortestText
+        }
+        // A larger integer gets an exponent only if it ends in at least eight zeros.
+        let digits = number.decimalText
+        return digits.hasSuffix("00000000") ? number.shortestText : digits
     }
 
     /// Pushes a reply using Redis's RESP2-to-Lua conversion: null becomes false and a status

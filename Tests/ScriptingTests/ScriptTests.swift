@@ -80,6 +80,7 @@ struct ScriptTests {
             ("return redis.call('set', KEYS[1], 'v')", "+OK\r\n"),
             ("return redis.call('get', KEYS[1]) == false", ":1\r\n"),
             ("return redis.status_reply('hi')", "+hi\r\n"), ("return #ARGV", ":1\r\n"),
+            ("return redis.replicate_commands()", ":1\r\n"),
             (
                 "return redis.pcall('incr', KEYS[1], 'x', 'y')",
                 "-ERR wrong number of arguments for 'incr' command\r\n"
@@ -110,6 +111,20 @@ struct ScriptTests {
         ])
     func conversions(_ text: String, _ reply: String) {
         #expect(client.call("EVAL", text, "1", "k", "a") == reply)
+    }
+
+    @Test(
+        "numbers reach commands in the form that Valkey 9.1 gives them",
+        arguments: [
+            ("0.005", "0.005"), ("0.1 + 0.2", "0.30000000000000004"), ("1e-6", "0.000001"),
+            ("1e-7", "1e-7"), ("1.234e-5", "1.234e-5"), ("4e18", "4000000000000000000"),
+            ("5e18", "5e+18"), ("2^63", "9223372036854776000"), ("1.5e300", "1.5e+300"),
+            ("-0.0", "0"), ("-2.5", "-2.5"), ("-1/0", "-inf"), ("'1.50'", "1.50"),
+        ])
+    func numbers(_ number: String, _ text: String) {
+        #expect(
+            client.call("EVAL", "return redis.call('echo', \(number))", "0")
+                == "$\(text.count)\r\n\(text)\r\n")
     }
 
     @Test(
