@@ -233,6 +233,10 @@ package struct Node: ~Copyable {
         case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):
             pubSub.publish(payload, to: channel, nil, &context)
+        case .pollSubscribers(let query, let id):
+            pubSub.pollSubscribers(query, for: .transaction(id), &context)
+        case .subscribersPolled(let query, let counts, let id):
+            atomicCommands.handleSubscriberCounts(counts, query, for: id, &context, &replica)
         }
     }
 

@@ -166,6 +166,27 @@ struct ScriptTests {
         #expect(client.call("GET", "n") == "$1\r\n2\r\n")
     }
 
+    @Test(
+        "PUBLISH in a script counts the subscribers of all nodes and is sent once",
+        arguments: [["0"], ["1", "n"], ["2", "n", "other"]])
+    func publishCounts(_ keys: [String]) {
+        let cluster = ThreeNodeCluster()
+        _ = TestRedisClient(cluster.nodes[0], id: 10).call("SUBSCRIBE", "news")
+        _ = TestRedisClient(cluster.nodes[1]).call("SUBSCRIBE", "news", "sport")
+        _ = TestRedisClient(cluster.nodes[2]).call("PSUBSCRIBE", "n*", "x*")
+        let text = "return redis.call('incrby', 'n', redis.call('publish', 'news', 'x'))"
+        let (reply, frames) = cluster.call([["EVAL", text] + keys])
+        #expect(reply == ":3\r\n")
+        #expect(frames[.publish] == 2)
+    }
+
+    @Test("a script whose channel depends on the subscriber counts terminates")
+    func changingChannels() {
+        _ = TestRedisClient(client.test, id: 10).call("PSUBSCRIBE", "*")
+        let text = "local n = 0 while redis.call('publish', n, 'x') > 0 do n = n + 1 end return n"
+        #expect(client.call("EVAL", text, "0") == ":3\r\n")
+    }
+
     @Test("a script with thousands of undeclared keys needs only a few reruns")
     func manyKeys() {
         _ = client.call("SET", "n1", "5")

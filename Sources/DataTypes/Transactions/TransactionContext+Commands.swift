@@ -131,7 +131,7 @@ extension TransactionContext {
                         + " \(maxChannelLength)")
             }
             transaction.messages.append((channel, try arguments[2]))
-            return .integer(0)
+            return .count(transaction.receivers[channel] ?? 0)
         },
         MultiKeyCommand("ping", -1, (0, 0, 0), "connection", "", write: false) {
             (_, arguments) throws(CommandFailure) in

@@ -15,6 +15,8 @@ package struct TransactionContext: Sendable {
     package private(set) var missingInput: MissingInput?
     /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
+    /// The number that PUBLISH returns for each channel whose subscribers have been counted.
+    package var receivers: [[UInt8]: Int] = [:]
     /// The command to use for retries of a blocking command, if it differs from the original.
     package var rewrittenCommand: [[UInt8]]?
     private let keysByPattern: [[UInt8]: [Key]]

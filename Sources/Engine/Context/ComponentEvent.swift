@@ -41,6 +41,10 @@ enum ComponentEvent {
     case awaitedKeyWritten(KeyHash)
     /// A transaction or script published a Pub/Sub message.
     case publish([UInt8], to: [UInt8])
+    /// A transaction requests the subscriber counts of all nodes.
+    indirect case pollSubscribers(SubscribersQuery, transaction: UInt64)
+    /// The subscriber counts that a transaction requested, by channel or pattern.
+    indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: UInt64)
 }
 
 /// A quorum read on behalf of an atomic command or transaction.

@@ -93,14 +93,28 @@ struct SubscribersReplyMessage: DecodedMessage, Equatable {
     }
 }
 
-/// A PUBSUB command that is waiting for the subscriber counts of other nodes.
+/// A PUBSUB command or transaction that is waiting for the subscriber counts of other nodes.
 struct PendingSubscribersQuery {
-    let request: RequestID
+    enum Requester {
+        case client(RequestID)
+        case transaction(UInt64)
+    }
+
+    let requester: Requester
     let query: SubscribersQuery
     var waiting: Set<NodeID>
     var counts: [[UInt8]: Int]
 
-    var reply: CommandReply {
+    /// Hands the counts to the requester.
+    func finish(_ context: inout NodeContext) {
+        switch requester {
+        case .client(let request): context.reply(.atomic(reply, .zero), to: request)
+        case .transaction(let id):
+            context.events.append(.subscribersPolled(query, counts, transaction: id))
+        }
+    }
+
+    private var reply: CommandReply {
         switch query {
         case .channels(let names):
             .array(
@@ -124,16 +138,23 @@ extension PubSub {
     package mutating func pollSubscribers(
         _ query: SubscribersQuery, _ request: RequestID, _ context: inout NodeContext
     ) {
+        pollSubscribers(query, for: .client(request), &context)
+    }
+
+    mutating func pollSubscribers(
+        _ query: SubscribersQuery, for requester: PendingSubscribersQuery.Requester,
+        _ context: inout NodeContext
+    ) {
         let requestID = context.nextID()
         let message = SubscribersMessage(query)
         let peers = reachableMembers(context).filter {
             context.send(message, requestID, to: $0) && !context.isUnresponsive($0)
         }
         let poll = PendingSubscribersQuery(
-            request: request, query: query, waiting: Set(peers),
+            requester: requester, query: query, waiting: Set(peers),
             counts: subscriptions.counts(query))
         guard !peers.isEmpty, pendingQueries.count < context.limits.maxPendingOperations else {
-            return context.reply(.atomic(poll.reply, .zero), to: request)
+            return poll.finish(&context)
         }
         pendingQueries[requestID] = poll
         context.timers.add(.pubSub(requestID), due: context.now.instant + context.timeouts.retry)

@@ -102,7 +102,7 @@ package struct PubSub {
     mutating func finish(_ requestID: UInt64, _ context: inout NodeContext) {
         if let poll = pendingQueries.removeValue(forKey: requestID) {
             for peer in poll.waiting.sorted() { context.recordTimeout(of: peer) }
-            return context.reply(.atomic(poll.reply, .zero), to: poll.request)
+            return poll.finish(&context)
         }
         guard let pending = pendingPublishes.removeValue(forKey: requestID) else { return }
         for peer in pending.waiting.sorted() { context.recordTimeout(of: peer) }

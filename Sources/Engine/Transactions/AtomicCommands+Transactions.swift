@@ -37,6 +37,7 @@ struct RunningTransaction {
     var failure: Failure?
     var reply = CommandReply.null
     var messages: [(channel: [UInt8], payload: [UInt8])] = []
+    var receivers = ReceiverCounts()
     /// Whether the keys are read without locking them (without intents). A blocking command such as
     /// BLPOP first checks in this way whether it has anything to write.
     var isProbing: Bool
@@ -137,7 +138,7 @@ extension AtomicCommands {
 
     /// Executes the transaction once all reads have finished. Depending on the result, it then
     /// reads more keys, blocks, replies or commits.
-    private mutating func evaluate(
+    mutating func evaluate(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var run = transactions[id] else { return }
@@ -152,6 +153,7 @@ extension AtomicCommands {
             AtomicCommand.Context(
                 now: context.now.wall, microseconds: microseconds(at: context.now.wall),
                 maxValueSize: context.limits.maxValueSize))
+        transactionContext.receivers = run.receivers.byChannel
         var assumed: [Key] = []
         let engine = context.configuration.scriptEngine?.interpreter
         run.reply = run.transaction.run(in: &transactionContext, engine: engine) { keys in
@@ -170,7 +172,7 @@ extension AtomicCommands {
             releaseIntents(id, &context, &replica)
             transactions[id] = nil
             return context.effects.append(.listKeys(pattern, request))
-        case nil: break
+        case nil: if startCountingReceivers(for: id, &context) { return }
         }
         let changed = transactionContext.values.filter { run.values[$0.key] != .some($0.value) }
         guard !changed.isEmpty else {

@@ -85,6 +85,7 @@ extension Transaction {
             transactionContext.messages, transactionContext.rewrittenCommand,
             transactionContext.context
         )
+        let receivers = transactionContext.receivers
         // Drop the other reference to `values`, so that it is mutated in place instead of being
         // copied.
         transactionContext = TransactionContext([:], context)
@@ -95,5 +96,6 @@ extension Transaction {
         (transactionContext.messages, transactionContext.rewrittenCommand) = (
             messages, rewrittenCommand
         )
+        transactionContext.receivers = receivers
     }
 }
