@@ -171,17 +171,19 @@ extension Client {
         let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
         let command = AtomicCommand("set", holder, "IFEQ", holder, "PX", milliseconds)
         var reason = ""
-        while case let start = SystemClock.instant(), start < deadline {
-            do throws(Failure) {
-                // A quarter of the TTL leaves time for a second attempt after a timeout.
-                let timeout = min(configuration.timeout, ttl / 4, deadline - start)
+        while true {
+            let start = SystemClock.instant()
+            guard start < deadline else { break }
+            // A quarter of the TTL leaves time for a second attempt after a timeout.
+            let timeout = min(configuration.timeout, ttl / 4, deadline - start)
+            do {
                 if try await execute(command, on: name, timeout).reply == .ok { return start }
                 break
-            } catch  where error.isRetryable {
+            } catch {
+                guard error.isRetryable else { throw error }
                 reason = ": \(error.cause)"
-                let remaining = max(.zero, deadline - SystemClock.instant())
-                try await Task.sleep(for: min(ttl / 20, remaining))
             }
+            try await Task.sleep(for: min(ttl / 20, max(.zero, deadline - SystemClock.instant())))
         }
         throw Failure(.conflict, "lease \(name) was lost before it could be renewed\(reason)")
     }
