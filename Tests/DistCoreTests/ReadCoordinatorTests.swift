@@ -189,7 +189,7 @@ struct ReadCoordinatorTests {
             return
         }
         #expect(silent.code == .stale && silent.missing == [node(2)])
-        #expect(silent.failure().message.contains("unreachable: \(node(2).short)"))
+        #expect(silent.failure().message.contains("unavailable: \(node(2).short)"))
         (read, _) = Self.staleFirstReply()
         _ = read.receive(Self.valueReply(4), from: node(1))
         guard case .finish(.failed(let older)) = read.receive(Self.valueReply(4), from: node(2))
