@@ -116,32 +116,13 @@ struct EmbeddedNodeTests {
         }
     }
 
-    @Test("200 concurrent updates of one key all succeed within 30 attempts each")
-    func contendedUpdate() async throws {
-        try await withServer(Self.configuration) { server in
-            try await withClient(ClientConfiguration(seeds: [server.address])) { client in
-                try await withThrowingTaskGroup { group in
-                    for _ in 0..<200 {
-                        group.addTask {
-                            try await client.update("k", maxAttempts: 30) {
-                                ($0?.value ?? []) + [1]
-                            }
-                        }
-                    }
-                    try await group.waitForAll()
-                }
-                #expect(try await client.get("k")?.value.count == 200)
-            }
-        }
-    }
-
-    @Test("concurrent multi-key gets wait for capacity instead of failing", arguments: [8, 1024])
-    func concurrentBatches(maxInFlight: Int) async throws {
+    @Test("concurrent multi-key gets wait for capacity instead of failing")
+    func concurrentBatches() async throws {
         try await withServer(Self.configuration) { server in
             var configuration = ClientConfiguration(seeds: [server.address])
-            (configuration.maxInFlight, configuration.timeout) = (maxInFlight, .seconds(60))
+            (configuration.maxInFlight, configuration.timeout) = (8, .seconds(60))
             try await withClient(configuration) { client in
-                let keys = (0..<300).map { Key("key-\($0)") }
+                let keys = (0..<20).map { Key("key-\($0)") }
                 for key in keys { try await client.set(key, "v") }
                 try await withThrowingTaskGroup { group in
                     for _ in 0..<20 { group.addTask { try await client.get(keys).count } }

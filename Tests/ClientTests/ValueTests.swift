@@ -136,4 +136,23 @@ struct ValueTests {
             #expect(failure?.code == .badRequest)
         }
     }
+
+    @Test("update waits between attempts that lose to a concurrent write")
+    func updateBacksOff() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.onData {
+            guard case .atomic = $0.request else { return .reply(.entry(nil)) }
+            return .reply(.atomic(.null, FakeCluster.version))
+        }
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            let start = SystemClock.instant()
+            let failure = await thrown {
+                try await client.update("k", maxAttempts: 16) { _ in [1] }
+            }
+            #expect(failure?.code == .conflict)
+            // The 15 random delays add up to 2 seconds on average.
+            #expect(SystemClock.instant() - start > .milliseconds(200))
+        }
+    }
 }
