@@ -36,7 +36,7 @@ extension Client {
     /// or any node if it is nil.
     package func settings(
         of address: Address? = nil, timeout: Duration? = nil
-    ) async throws(Failure) -> [SettingValue] {
+    ) async throws(Failure) -> [SettingReport] {
         try await send(.settings, at: address, timeout: timeout)
     }
 

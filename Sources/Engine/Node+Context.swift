@@ -38,7 +38,7 @@ extension Node {
         _modify { yield &context.metrics }
     }
 
-    package var effects: [Effect] {
+    package var effects: [NodeEffect] {
         _read { yield context.effects }
         _modify { yield &context.effects }
     }

@@ -26,13 +26,13 @@ package struct Node: ~Copyable {
     /// Serves Swift clients that contact the owners of a key directly.
     let directClientHandler = DirectClientHandler()
     /// Runs atomic commands, scripts and transactions with Paxos (rules C1–C5).
-    var atomicCommands = AtomicCommands()
+    var atomicCommands = AtomicCommandCoordinator()
     /// Coordinates FLUSHALL.
     var flushes = FlushCoordinator()
     /// Delivers Pub/Sub messages and keyspace notifications.
     package var pubSub = PubSub()
     /// Coordinates DBSIZE and SCAN.
-    package var keyspaceQueries = KeyspaceQueries()
+    package var keyspaceQueries = KeyspaceQueryCoordinator()
     /// Coordinates greps for clients and searches this node's data (rules G1–G4).
     package var greps = GrepCoordinator()
     /// Builds the trigram indexes for grep.
@@ -47,7 +47,7 @@ package struct Node: ~Copyable {
     /// T1–T5).
     var tombstoneGC: TombstoneGC
     /// Compares the wall clocks of the members (design decision 0031).
-    var clockSync = ClockSync()
+    var clockSync = ClockSkewMonitor()
     /// Keeps the gossip encryption keys in sync across the cluster (rule S6).
     var keyring = KeyringSync()
     /// Forms or joins a cluster and adopts new topologies (rule P5).
@@ -77,7 +77,7 @@ package struct Node: ~Copyable {
     package init(
         configuration: NodeConfiguration, state: PersistedNodeState, seed: UInt64,
         now: MonotonicAndWallTime,
-        segmentLog: (any SegmentLog)? = nil, persisted: PersistedRecords? = nil
+        segmentLog: (any WriteAheadLogStorage)? = nil, persisted: PersistedLogContents? = nil
     ) {
         var generator = SeededGenerator(seed: seed)
         let store = RecordStore(
@@ -116,7 +116,7 @@ package struct Node: ~Copyable {
     }
 
     /// Handles one event, leaving the resulting output in `effects` and the outboxes.
-    package mutating func handle(_ event: Event, at now: MonotonicAndWallTime) {
+    package mutating func handle(_ event: NodeEvent, at now: MonotonicAndWallTime) {
         replica.advance(to: now, &context)
         switch event {
         case .request(let request, let id, let deadline):

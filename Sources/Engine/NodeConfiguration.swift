@@ -65,7 +65,7 @@ public struct NodeConfiguration: Sendable {
     /// configuration.
     public var gossipEncryption = NodeGossipEncryption.off
     /// The IDs of the gossip keys at startup; nil if there are none.
-    package var keyring: Keyring?
+    package var keyring: KeyringMetadata?
     /// Whether clients may inject faults into this node's peer traffic (`grepvine chaos`). Default:
     /// false.
     public var allowsChaos = false
@@ -75,7 +75,7 @@ public struct NodeConfiguration: Sendable {
     /// A deliberate bug, used to verify that the simulator's checks detect it.
     package var plantedBug: PlantedBug?
     /// The settings that `config show` prints for a running node, in order.
-    package var settings: [SettingValue] = []
+    package var settings: [SettingReport] = []
 
     public init() {}
 

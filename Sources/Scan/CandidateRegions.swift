@@ -24,7 +24,8 @@ struct CandidateRegions {
     init(_ segment: SegmentSnapshot, _ plan: TrigramPlan) {
         work.segments = 1
         var covered = 0
-        if let index = segment.index.flatMap(SegmentIndex.init), index.segmentBytes <= segment.tail
+        if let index = segment.index.flatMap(TrigramIndexView.init),
+            index.segmentBytes <= segment.tail
         {
             work.indexedBytes = UInt64(index.segmentBytes)
             work.blocks = UInt64(index.blockCount)
@@ -49,7 +50,7 @@ struct CandidateRegions {
 
     /// Adds one byte range to scan for each run of adjacent blocks in `blocks`. Returns false if
     /// the trigram index is corrupt.
-    private mutating func add(_ blocks: BlockSet, of index: SegmentIndex) -> Bool {
+    private mutating func add(_ blocks: BlockSet, of index: TrigramIndexView) -> Bool {
         for run in blocks.runs {
             guard let first = index.block(run.lowerBound),
                 let last = index.block(run.upperBound - 1)

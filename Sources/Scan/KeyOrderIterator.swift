@@ -8,7 +8,7 @@ struct KeyOrderIterator {
     /// An indexed segment and the current position in its sorted document table.
     private struct SegmentCursor {
         let segment: SegmentSnapshot
-        let index: SegmentIndex
+        let index: TrigramIndexView
         var next: Int
         let end: Int
         var head: RecordView?
@@ -43,7 +43,7 @@ struct KeyOrderIterator {
         let first = bounds.max { $0.lexicographicallyPrecedes($1) } ?? []
         var documentCount = 0
         for segment in task.snapshot {
-            guard let index = segment.index.flatMap(SegmentIndex.init) else { continue }
+            guard let index = segment.index.flatMap(TrigramIndexView.init) else { continue }
             let range = Self.range(in: segment, index, from: first, prefix)
             documentCount += range.count
             cursors.append(
@@ -107,7 +107,8 @@ struct KeyOrderIterator {
     /// Returns the range of a segment's document table whose keys have `prefix` and are not below
     /// `first`.
     private static func range(
-        in segment: SegmentSnapshot, _ index: SegmentIndex, from first: [UInt8], _ prefix: [UInt8]
+        in segment: SegmentSnapshot, _ index: TrigramIndexView, from first: [UInt8],
+        _ prefix: [UInt8]
     ) -> Range<Int> {
         func partition(_ isBefore: (UnsafeRawBufferPointer) -> Bool) -> Int {
             var (low, high) = (0, index.documentCount)

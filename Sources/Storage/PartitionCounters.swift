@@ -6,7 +6,7 @@ struct PartitionCounters {
     var values = 0
     /// The number of values that are chunks: separately stored sections of a large collection.
     var chunks = 0
-    /// The number of values in databases other than 0 (`Database`).
+    /// The number of values in databases other than 0 (`DatabaseKeyPrefix`).
     var otherDatabaseValues = 0
     /// The number of values whose records exceed `largeRecordThreshold` bytes.
     var largeValues = 0

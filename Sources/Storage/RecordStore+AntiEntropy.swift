@@ -32,7 +32,7 @@ extension RecordStore {
             digest.add(fingerprint)
             entries.append(
                 AntiEntropyEntry(
-                    name: SketchEntryID.of(fingerprint, salt: salt), clock: version.clock,
+                    name: SketchEntryHasher.of(fingerprint, salt: salt), clock: version.clock,
                     hash: index.hash(of: record)))
         }
         return digest
@@ -43,7 +43,8 @@ extension RecordStore {
         let slot = index.firstSlot(of: entry.hash) { address in
             let record = segments.bases.record(address)
             guard record.clock == entry.clock else { return false }
-            let name = SketchEntryID.of(key: record.key.bytes, version: record.version, salt: salt)
+            let name = SketchEntryHasher.of(
+                key: record.key.bytes, version: record.version, salt: salt)
             return name == entry.name
         }
         return slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }

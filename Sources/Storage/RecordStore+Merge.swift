@@ -195,7 +195,7 @@ extension RecordStore {
     private mutating func addToCounters(
         _ key: UnsafeRawBufferPointer, _ partition: Int, expires: Bool, by difference: Int
     ) {
-        let database = Database.number(of: Array(key.prefix(8)))
+        let database = DatabaseKeyPrefix.number(of: Array(key.prefix(8)))
         guard database > 0 else { return }
         partitions[partition].otherDatabaseValues += difference
         databases[database, default: DatabaseSize()].keys += difference

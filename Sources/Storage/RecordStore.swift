@@ -16,9 +16,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var totals = PartitionCounters()
     /// The key counts of databases other than 0, by database number.
     package internal(set) var databases: [Int: DatabaseSize] = [:]
-    var compactor = Compactor()
+    var compactor = CompactionState()
     var expiryScan = ExpiryScan()
-    var evictor: Evictor
+    var evictor: EvictionScanState
     var versionHistory = SupersededVersions()
     /// The keys of the chunks (separately stored sections of large collections) written since the
     /// last `takeNewChunks`. May contain duplicates.
@@ -32,7 +32,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package init(configuration: StoreConfiguration) {
         self.configuration = configuration
         index = KeyIndex(configuration)
-        evictor = Evictor(configuration)
+        evictor = EvictionScanState(configuration)
         segments = SegmentTable(
             maxSegmentSize: configuration.effectiveSegmentSize,
             firstSegmentSize: configuration.firstSegmentSize)
@@ -137,7 +137,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
         compactor.reset()
-        evictor = Evictor(configuration)
+        evictor = EvictionScanState(configuration)
         expiryScan.reset()
     }
 }

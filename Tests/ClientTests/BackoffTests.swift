@@ -8,7 +8,7 @@ struct BackoffTests {
 
     /// Returns the retry delay after each of ten consecutive connection failures.
     private static func delays() throws -> [Duration] {
-        let dispatcher = try Dispatcher(ClientConfiguration(seeds: [seed]))
+        let dispatcher = try ClientEventLoop(ClientConfiguration(seeds: [seed]))
         let link = dispatcher.link(to: seed)
         return (0..<10).map { _ -> Duration in
             dispatcher.fail(link, Failure(.unavailable, "nobody is there"))

@@ -63,7 +63,7 @@ struct FakeCluster {
         case .set, .delete, .expire: .written(receipt)
         case .topology: .topology(topology)
         case .members: .members([])
-        case .settings: .settings([SettingValue(name: "name", value: name, origin: "default")])
+        case .settings: .settings([SettingReport(name: "name", value: name, origin: "default")])
         case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos, .health,
             .atomic, .flush:
             .failure(Failure(.badRequest, "not here"))

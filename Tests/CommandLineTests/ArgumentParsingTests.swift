@@ -14,7 +14,8 @@ struct ArgumentParsingTests {
             "x", "--json-path", "$.a > 1", "--json-path=$.b", "-m1", "-m2", "-g*.c", "-g*.h",
         ]
         let (values, arguments) = try ToolRun.values("grep", argv)
-        let query = try GrepRequest(values, arguments: arguments, console: ToolRun.console()).query
+        let query = try GrepCommandOptions(values, arguments: arguments, console: ToolRun.console())
+            .query
         #expect(query.filter.jsonPath == "$.a > 1 && $.b")
         #expect(query.filter.globs == ["*.c", "*.h"])
         #expect(query.limitPerDocument == 2)

@@ -88,7 +88,8 @@ struct GrepPrinterTests {
 
     private static func ours(_ argv: [String]) throws -> (code: ExitCode, bytes: [UInt8]) {
         let (values, arguments) = try ToolRun.values("grep", argv)
-        let request = try GrepRequest(values, arguments: arguments, console: ToolRun.console())
+        let request = try GrepCommandOptions(
+            values, arguments: arguments, console: ToolRun.console())
         var matcher = try LineMatcher(request.query)
         var printer = GrepPrinter(request.style)
         var bytes: [UInt8] = []

@@ -45,9 +45,11 @@ struct KeyringTests {
         let console = ToolRun.console(files: [
             "good": "# now\n\(Self.key)\n\n  \(Self.other)  \n", "bad": "\(Self.key)\nnonsense\n",
         ])
-        let keys = try GossipKeys.readKeys("good", console)
+        let keys = try GossipKeyLoader.readKeys("good", console)
         #expect(keys.map(\.id) == [Self.key, Self.other].compactMap { SecretKey(text: $0)?.id })
-        let error = #expect(throws: CommandError.self) { try GossipKeys.readKeys("bad", console) }
+        let error = #expect(throws: CommandError.self) {
+            try GossipKeyLoader.readKeys("bad", console)
+        }
         #expect(error?.message.hasPrefix("bad: line 2: invalid key") == true)
         #expect(error?.message.contains("nonsense") == false)
     }
@@ -82,7 +84,7 @@ struct KeyringTests {
     @Test("the table and JSON list key IDs and mark the primary key")
     func listing() throws {
         let names = [KeyID(rawValue: 1), KeyID(rawValue: 2)]
-        let ring = try #require(Keyring(number: 4, keys: names, primary: names[1]))
+        let ring = try #require(KeyringMetadata(number: 4, keys: names, primary: names[1]))
         let report = KeyringReport(
             ring: ring,
             nodes: [
@@ -107,8 +109,8 @@ struct KeyringTests {
     func names() throws {
         let console = ToolRun.console(files: ["k": Self.key])
         let id = try #require(SecretKey(text: Self.key)).id
-        #expect(try GossipKeys.keyID("\(id)", console) == id)
-        #expect(try GossipKeys.keyID("@k", console) == id)
-        #expect(try GossipKeys.keyID(RawArgument(Self.key), console) == id)
+        #expect(try GossipKeyLoader.keyID("\(id)", console) == id)
+        #expect(try GossipKeyLoader.keyID("@k", console) == id)
+        #expect(try GossipKeyLoader.keyID(RawArgument(Self.key), console) == id)
     }
 }

@@ -102,7 +102,8 @@ struct OutputFormatTests {
         func query(_ texts: [String]) throws -> GrepQuery {
             let argv = ["needle"] + texts.map { "--at-least=\($0)" }
             let (values, arguments) = try ToolRun.values("grep", argv)
-            return try GrepRequest(values, arguments: arguments, console: ToolRun.console()).query
+            return try GrepCommandOptions(values, arguments: arguments, console: ToolRun.console())
+                .query
         }
         #expect(
             try query(["k=\(version)", "a=b=\(version)"]).atLeast

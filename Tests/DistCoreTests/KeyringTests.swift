@@ -8,9 +8,9 @@ struct KeyringTests {
     )
 
     private static func ring(_ keys: [KeyID], _ primary: KeyID, number: UInt64 = 5) throws
-        -> Keyring
+        -> KeyringMetadata
     {
-        try #require(Keyring(number: number, keys: keys, primary: primary))
+        try #require(KeyringMetadata(number: number, keys: keys, primary: primary))
     }
 
     @Test("each step of a key rotation (add, use, remove) increments the version (S6)")
@@ -95,7 +95,7 @@ struct KeyringTests {
     @Test("a keyring needs one to three distinct keys, including its primary key")
     func invalid() {
         for keys in [[], [Self.b], [Self.a, Self.a], [Self.a, Self.b, Self.c, Self.d]] {
-            #expect(Keyring(number: 1, keys: keys, primary: Self.a) == nil)
+            #expect(KeyringMetadata(number: 1, keys: keys, primary: Self.a) == nil)
         }
     }
 

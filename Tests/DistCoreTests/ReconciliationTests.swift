@@ -112,25 +112,25 @@ struct ReconciliationTests {
                 common: Int.random(in: 0...30, using: &generator),
                 ours: Int.random(in: 0...5, using: &generator),
                 theirs: Int.random(in: 0...5, using: &generator), &generator)
-            let parts = ReconciliationPlan.difference(sets.ours.sorted(), sets.theirs.sorted())
+            let parts = ReconciliationEncoding.difference(sets.ours.sorted(), sets.theirs.sorted())
             #expect(parts.ours == sets.onlyOurs && parts.theirs == sets.onlyTheirs)
         }
     }
 
     @Test("a plan requests more symbols each round, or the full list when that is smaller")
     func plan() {
-        #expect(ReconciliationPlan.next(ours: 255, theirs: 9000, sent: 0) == .list)
-        #expect(ReconciliationPlan.next(ours: 100_000, theirs: 10, sent: 0) == .list)
-        #expect(ReconciliationPlan.next(ours: 1000, theirs: 1_000_000_000, sent: 0) == .list)
+        #expect(ReconciliationEncoding.next(ours: 255, theirs: 9000, sent: 0) == .list)
+        #expect(ReconciliationEncoding.next(ours: 100_000, theirs: 10, sent: 0) == .list)
+        #expect(ReconciliationEncoding.next(ours: 1000, theirs: 1_000_000_000, sent: 0) == .list)
         #expect(
-            ReconciliationPlan.next(ours: 8000, theirs: 8000, sent: 0, expected: 100)
+            ReconciliationEncoding.next(ours: 8000, theirs: 8000, sent: 0, expected: 100)
                 == .symbols(140))
         #expect(
-            ReconciliationPlan.next(ours: 8000, theirs: 8000, sent: 0, expected: .max)
+            ReconciliationEncoding.next(ours: 8000, theirs: 8000, sent: 0, expected: .max)
                 == .symbols(2800), "the expected difference is capped at a quarter of the entries")
         var sent = 0
         var rounds = 0
-        while case .symbols(let count) = ReconciliationPlan.next(
+        while case .symbols(let count) = ReconciliationEncoding.next(
             ours: 8000, theirs: 8000, sent: sent)
         {
             #expect(count > sent)
@@ -144,7 +144,7 @@ struct ReconciliationTests {
         "the estimated number of differences grows with the number of differing partitions",
         arguments: [(0, 0), (1, 1), (10, 10), (100, 105), (640, 1000), (1024, 2800)])
     func expectation(_ differing: Int, _ expected: Int) {
-        let found = ReconciliationPlan.expectedDifferences(differing: differing, of: 1024)
+        let found = ReconciliationEncoding.expectedDifferences(differing: differing, of: 1024)
         #expect(abs(found - expected) <= expected / 20)
     }
 

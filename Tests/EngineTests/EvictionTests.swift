@@ -14,7 +14,7 @@ struct EvictionTests {
     }
 
     private func metric(_ name: String) -> Int? {
-        let text = MetricsReport.text(test.node)
+        let text = PrometheusRenderer.text(test.node)
         return text.split(separator: "\n").first { $0.hasPrefix("grepvine_\(name) ") }
             .flatMap { Int($0.dropFirst("grepvine_\(name) ".count)) }
     }

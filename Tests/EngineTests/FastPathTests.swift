@@ -23,7 +23,7 @@ struct FastPathTests {
         let values = Self.keys.map { "$\($0.count + 9)\r\nvalue of \($0)\r\n" }
         #expect(read == values.joined() + "$-1\r\n")
         #expect(reads[.versionBatch] == 1 && reads[.versionBatchReply] == 1 && reads[.read] == nil)
-        #expect(cluster.nodes[0].node.pendingWork == PendingWork())
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
     }
 
     @Test("a non-owner keeps no state once all owners acknowledge its writes")
@@ -32,7 +32,7 @@ struct FastPathTests {
         let (reply, frames) = cluster.call(Self.keys.map { ["SET", $0, "v"] })
         #expect(reply == String(repeating: "+OK\r\n", count: 30) && frames[.writeBatch] == 2)
         #expect(cluster.value(of: "key1", at: 0) == nil && cluster.value(of: "key1", at: 2) == "v")
-        #expect(cluster.nodes[0].node.pendingWork == PendingWork())
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
     }
 
     @Test("a non-owner reads values from one owner and versions from another")
@@ -47,7 +47,7 @@ struct FastPathTests {
         #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1 && frames[.read] == nil)
         #expect(
             frames[.readBatchReply, default: 0] > 0 && frames[.versionBatchReply, default: 0] > 0)
-        #expect(cluster.nodes[0].node.pendingWork == PendingWork())
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
     }
 
     @Test("a version mismatch between owners falls back to a per-key read (R2)", arguments: [1, 2])
@@ -81,7 +81,7 @@ struct FastPathTests {
             let (reply, _) = cluster.call([["GET", "long"], ["GET", "short"]])
             #expect(reply == "$100000\r\n\(long)\r\n$1\r\nv\r\n")
         }
-        #expect(cluster.nodes[0].node.pendingWork == PendingWork())
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
     }
 
     @Test("identical queued reads share one reply")

@@ -73,10 +73,10 @@ struct GossipEncryptionFuzzTests {
         case .malformedBody:
             let body = mutated(sample(trusted, &random), &random, always: false)
             return trusted.vault.encrypt(
-                GossipEnvelope(cluster: "grepvine", isEncrypted: true).wrap(body))
+                GossipDatagramFraming(cluster: "grepvine", isEncrypted: true).wrap(body))
         case .plaintext:
             let body = mutated(sample(trusted, &random), &random, always: false)
-            return GossipEnvelope(cluster: "grepvine").wrap(body)
+            return GossipDatagramFraming(cluster: "grepvine").wrap(body)
         case .noise:
             let count = Int.random(in: 0...120, using: &random)
             let head: [UInt8] = [0x47, 0x56, 0x47, 0x50, UInt8.random(in: 0...4, using: &random)]

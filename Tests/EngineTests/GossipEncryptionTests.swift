@@ -22,7 +22,7 @@ struct GossipEncryptionTests {
     {
         let node = EncryptedGossipNode(mode, seeds: [EncryptedGossipNode.address])
         let first = try #require(node.takeSent().first)
-        #expect((GossipEnvelope.format(of: first[...]) == .encrypted) == encrypts)
+        #expect((GossipDatagramFraming.format(of: first[...]) == .encrypted) == encrypts)
         #expect(first.count == GossipConfiguration.lan.maxPacketSize)
         node.receive(GossipSender().ping)
         #expect((node.received == 1) == acceptsEncrypted)

@@ -186,7 +186,7 @@ struct GrepBudgetTests {
         test.node.greps.streams[9] = stream
         test.node.effects = []
         test.change {
-            $0.greps.open(halves, after: nil, attempts: SearchAttempts(), for: 9, &$0.context)
+            $0.greps.open(halves, after: nil, attempts: FailedSearchAttempts(), for: 9, &$0.context)
         }
         let failures = test.node.effects.compactMap { effect -> Failure? in
             guard case .reply(.failure(let failure), _) = effect else { return nil }

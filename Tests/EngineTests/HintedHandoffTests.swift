@@ -174,7 +174,7 @@ struct HintedHandoffTests {
             coordinator: WriteCoordinator(
                 owners: [test.node.id, Self.owner], level: .one, version: hint.version),
             record: hint.record, partition: hint.partition,
-            purpose: .readRepair(ReadRepair(version: hint.version, owner: Self.owner)),
+            purpose: .readRepair(ReadRepairID(version: hint.version, owner: Self.owner)),
             deadline: test.now.instant)
         test.change { $0.handoff.storeHint(of: write, for: [$0.id, Self.owner], &$0.context) }
         #expect(test.node.handoff.owners == [Self.owner])

@@ -13,7 +13,7 @@ struct MetricsTextTests {
         test.node.metrics.disk = DiskMetrics(
             files: 0, bytes: 0, free: 0, largestFile: 0, written: 0, syncs: 0, syncTime: .zero,
             fullReason: nil)
-        let text = MetricsReport.text(test.node)
+        let text = PrometheusRenderer.text(test.node)
         let texts = text.split(separator: "\n").filter { $0.hasPrefix("# HELP ") }.map {
             $0.split(separator: " ", maxSplits: 3)
         }

@@ -31,7 +31,7 @@ struct MissedWritesTests {
 
     @Test("a partition is in sync again once enough owners match it after the miss")
     func confirmed() {
-        var missed = MissedWrites()
+        var missed = MissedWriteTracker()
         missed.markBehind(Self.partition, before: Self.instant(5))
         missed.recordMatch(Self.partition, by: Self.others[0], at: Self.instant(4), needed: 1)
         #expect(missed.contains(Self.partition), "the match predates the miss")
@@ -47,7 +47,7 @@ struct MissedWritesTests {
 
     @Test("comparisons back off, and compareSoon resets the backoff")
     func pace() {
-        var missed = MissedWrites()
+        var missed = MissedWriteTracker()
         var comparisons = missed.takeDueComparison(now: Self.instant(1)) ? 100 : 0
         missed.markBehind(Self.partition, before: Self.instant(1))
         for second in 1...100 as ClosedRange<Int64> {

@@ -23,7 +23,7 @@ struct ReplyCacheTests {
     ) {
         var list = ByteWriter()
         for (number, response) in replies {
-            ForwardedReplies.write(response, to: id(number), in: &list)
+            ForwardedReplyCodec.write(response, to: id(number), in: &list)
         }
         list.bytes.withUnsafeBytes { cache.store($0, of: version(clock), now: now) }
     }
@@ -87,8 +87,8 @@ struct ReplyCacheTests {
     func revokes() {
         var cache = ReplyCache(retention: Self.retention)
         var list = ByteWriter()
-        ForwardedReplies.write([1], to: Self.id(1), in: &list)
-        ForwardedReplies.write([2], to: Self.id(2), in: &list)
+        ForwardedReplyCodec.write([1], to: Self.id(1), in: &list)
+        ForwardedReplyCodec.write([2], to: Self.id(2), in: &list)
         let isRevoked = { (cache: ReplyCache) in
             list.bytes.withUnsafeBytes { cache.isAnyRevoked(in: $0) }
         }

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("Gossip message encoding")
 struct CodecTests {
-    static let envelope = GossipEnvelope(cluster: "garden")
+    static let envelope = GossipDatagramFraming(cluster: "garden")
 
     static var metadata: MemberMetadata {
         var metadata = MemberMetadata()

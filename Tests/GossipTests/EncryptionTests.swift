@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Encrypted datagrams and replay protection")
 struct EncryptionTests {
-    private static let envelope = GossipEnvelope(cluster: "garden", isEncrypted: true)
+    private static let envelope = GossipDatagramFraming(cluster: "garden", isEncrypted: true)
 
     @Test("a datagram reserves space for key ID, nonce and tag before encryption (S6)")
     func layout() throws {
@@ -12,7 +12,7 @@ struct EncryptionTests {
             let body = (0..<count).map { UInt8(truncatingIfNeeded: $0 + 1) }
             let frame = Self.envelope.wrap(body)
             #expect(frame.count == count + Self.envelope.overhead)
-            #expect(GossipEnvelope.format(of: frame[...]) == .encrypted)
+            #expect(GossipDatagramFraming.format(of: frame[...]) == .encrypted)
             let layout = try #require(EncryptedDatagramLayout(frame))
             #expect(layout.cluster == "garden")
             #expect(layout.key == KeyID(rawValue: 0))
@@ -30,7 +30,7 @@ struct EncryptionTests {
         }
         #expect(
             EncryptedDatagramLayout(
-                GossipEnvelope(cluster: "garden").wrap([UInt8](repeating: 1, count: 99)))
+                GossipDatagramFraming(cluster: "garden").wrap([UInt8](repeating: 1, count: 99)))
                 == nil)
         var long = frame
         long[5] = UInt8(GossipLimit.maxClusterNameLength + 1)
@@ -40,7 +40,7 @@ struct EncryptionTests {
     @Test("a node without encryption treats an encrypted datagram as corrupt")
     func unencryptedReceiver() {
         let frame = Self.envelope.wrap([UInt8](repeating: 1, count: 99))
-        #expect(GossipEnvelope(cluster: "garden").unwrap(frame[...]) == .corrupt)
+        #expect(GossipDatagramFraming(cluster: "garden").unwrap(frame[...]) == .corrupt)
     }
 
     @Test("a rejection notice round-trips, and a truncated or corrupted one is rejected")

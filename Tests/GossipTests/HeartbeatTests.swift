@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Heartbeats")
 struct HeartbeatTests {
-    private static let envelope = GossipEnvelope(cluster: "garden")
+    private static let envelope = GossipDatagramFraming(cluster: "garden")
 
     static let corpus: [Heartbeat] = [
         .ping(
@@ -22,7 +22,7 @@ struct HeartbeatTests {
         #expect(Self.envelope.unwrap(bytes[...]) == .heartbeat(heartbeat))
         let isPing = if case .ping = heartbeat { true } else { false }
         #expect(bytes.count == (isPing ? 46 : 26))
-        #expect(GossipEnvelope.format(of: bytes[...]) == .heartbeat)
+        #expect(GossipDatagramFraming.format(of: bytes[...]) == .heartbeat)
     }
 
     @Test(
@@ -39,7 +39,7 @@ struct HeartbeatTests {
                 #expect(Self.envelope.unwrap(corrupted[...]) == .corrupt)
             }
         }
-        #expect(GossipEnvelope(cluster: "orchard").unwrap(bytes[...]) == .corrupt)
+        #expect(GossipDatagramFraming(cluster: "orchard").unwrap(bytes[...]) == .corrupt)
     }
 
     @Test("a heartbeat with trailing bytes is rejected despite a valid checksum", arguments: corpus)
@@ -69,7 +69,7 @@ struct HeartbeatTests {
         var network = TestNetwork(seed: 4)
         network.form(2)
         network.run(for: .seconds(20))
-        let envelope = GossipEnvelope(cluster: "test")
+        let envelope = GossipDatagramFraming(cluster: "test")
         for (target, replyCount) in [(0, 1), (1, 0), (5, 0)] {
             let ping = Heartbeat.ping(
                 sender: TestNetwork.id(1), nonce: 77,
@@ -96,7 +96,7 @@ struct HeartbeatTests {
         network.form(3)
         network.run(for: .seconds(20))
         network.crash(2)
-        let envelope = GossipEnvelope(cluster: "test")
+        let envelope = GossipDatagramFraming(cluster: "test")
         for second in 0..<30 {
             network.run(for: .seconds(1))
             let ack = Heartbeat.ack(nonce: UInt64(second), digest: 0)

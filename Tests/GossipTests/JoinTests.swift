@@ -61,7 +61,7 @@ struct JoinTests {
     func noAmplification() {
         var network = TestNetwork(seed: 6)
         network.form(12)
-        let envelope = GossipEnvelope(cluster: "test")
+        let envelope = GossipDatagramFraming(cluster: "test")
         let stranger = Address(host: "elsewhere", port: 7999)
         let messages: [GossipMessage] = [
             .pull(nonce: 1, after: nil), .ping(nonce: 2, target: TestNetwork.id(0), digest: 9),

@@ -83,7 +83,7 @@ struct LifeguardTests {
                     node.pingMessage(1, suspect), to: TestNetwork.address(2), about: suspect,
                     limit: 1400, into: &effects)
                 guard case .send(let bytes, _)? = effects.first,
-                    case .body(let body) = GossipEnvelope(cluster: "test").unwrap(bytes[...])
+                    case .body(let body) = GossipDatagramFraming(cluster: "test").unwrap(bytes[...])
                 else { return }
                 piggybacked = GossipDatagram(body)?.updates ?? []
             }

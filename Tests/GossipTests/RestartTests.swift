@@ -224,7 +224,7 @@ extension TestNetwork {
 
     /// Delivers membership updates to a node as if `sender` had gossiped them.
     mutating func deliverUpdates(_ index: Int, _ updates: [MembershipUpdate], from sender: Int) {
-        let bytes = GossipEnvelope(cluster: "test")
+        let bytes = GossipDatagramFraming(cluster: "test")
             .wrap(encoded(.gossip, sender: sender, updates: updates))
         with(index) { node, now, effects in
             node.receive(bytes, from: Self.address(sender), now: now, into: &effects)

@@ -25,7 +25,7 @@ final class EncryptedGossipNode {
     static func content(_ keys: [UInt8], primary: UInt8, version: UInt64 = 0) -> KeyringMaterial {
         let keys = keys.map(key)
         guard
-            let ring = Keyring(
+            let ring = KeyringMetadata(
                 number: version, keys: keys.map(\.id), primary: key(primary).id),
             let content = KeyringMaterial(ring, keys)
         else { preconditionFailure("invalid keyring") }
@@ -65,7 +65,7 @@ final class EncryptedGossipNode {
             for effect in effects {
                 switch effect {
                 case .datagram(let bytes, _):
-                    let needsEncryption = GossipEnvelope.format(of: bytes[...]) == .encrypted
+                    let needsEncryption = GossipDatagramFraming.format(of: bytes[...]) == .encrypted
                     sent.append(needsEncryption ? vault.encrypt(bytes) : bytes)
                 case .log(let event): logged.append(event)
                 case .keyring(let effect):
@@ -120,12 +120,12 @@ struct GossipSender {
 
     func encrypted(_ message: GossipMessage, padding: Int = 0) -> [UInt8] {
         vault.encrypt(
-            GossipEnvelope(cluster: cluster, isEncrypted: true).wrap(
+            GossipDatagramFraming(cluster: cluster, isEncrypted: true).wrap(
                 body(message, padding: padding)))
     }
 
     func plaintext(_ message: GossipMessage, padding: Int = 0) -> [UInt8] {
-        GossipEnvelope(cluster: cluster).wrap(body(message, padding: padding))
+        GossipDatagramFraming(cluster: cluster).wrap(body(message, padding: padding))
     }
 
     var ping: [UInt8] { encrypted(Self.pingMessage) }

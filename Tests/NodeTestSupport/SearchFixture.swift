@@ -11,7 +11,7 @@ final class SearchFixture {
     private(set) var documents: [Key: (value: [UInt8], version: Version)] = [:]
     private var clock: UInt64 = 1
     /// Index tasks that were scheduled and have not run yet.
-    private var tasks: [IndexTask] = []
+    private var tasks: [TrigramIndexTask] = []
     private let blockSize: Int
     private(set) var attached = 0
 
@@ -50,7 +50,7 @@ final class SearchFixture {
     func scheduleIndexing() {
         for _ in 0..<10 { store.tickIndexing() }
         if let order = store.nextToIndex() {
-            tasks.append(IndexTask(order: order, blockSize: blockSize))
+            tasks.append(TrigramIndexTask(order: order, blockSize: blockSize))
         }
     }
 
@@ -65,7 +65,7 @@ final class SearchFixture {
     func indexAll() {
         for _ in 0..<11 { store.tickIndexing() }
         while let order = store.nextToIndex() {
-            tasks.append(IndexTask(order: order, blockSize: blockSize))
+            tasks.append(TrigramIndexTask(order: order, blockSize: blockSize))
             finishOne()
         }
     }

@@ -8,7 +8,7 @@ import GrepvineTransport
 
 /// A node without I/O. The test advances time and reads the node's output from `node.effects`.
 final class TestNode {
-    let commandStats = CommandStats()
+    let commandStats = CommandDiagnostics()
     var node: Node
     private(set) var now: MonotonicAndWallTime
     /// The searches that the node has started; `cancelledSearches` counts those it cancelled.
@@ -59,12 +59,12 @@ final class TestNode {
     var notReadyReason: String? { node.notReadyReason }
     var metrics: NodeMetrics { node.metrics }
     var members: [MemberStatus] { node.members() }
-    var effects: [Effect] { node.effects }
+    var effects: [NodeEffect] { node.effects }
     var hasOpenGreps: Bool { !node.greps.streams.isEmpty || !node.greps.localSearches.isEmpty }
 
     /// Executes a search effect synchronously in place of the search thread. Returns false for
     /// other effects.
-    func search(_ effect: Effect) -> Bool {
+    func search(_ effect: NodeEffect) -> Bool {
         switch effect {
         case .search(let task): searches.submit(task, now: now.instant)
         case .searchNext(let id): searches.requestBatch(id)
@@ -164,7 +164,7 @@ final class TestRedisClient {
         }
     }
 
-    private func perform(_ effect: Effect) {
+    private func perform(_ effect: NodeEffect) {
         switch effect {
         case .reply(let response, let id):
             session.deliver(response, id.number, node: &test.node, output: &output)

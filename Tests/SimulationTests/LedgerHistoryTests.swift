@@ -6,7 +6,7 @@ struct LedgerHistoryTests {
     /// Returns the violations of two sequential transfers, to lists 0 and 1 and to lists 1 and 2,
     /// followed by a read that returns `found`.
     private static func violations(_ found: [[Int]], lost: Set<Int> = []) -> [String] {
-        var history = ListAppendHistory()
+        var history = ListAppendChecker()
         for (index, lists) in [[0, 1], [1, 2]].enumerated() {
             let number = history.beginTransfer(to: lists)
             if !lost.contains(index) { history.endTransfer(number, wasApplied: true) }
@@ -34,7 +34,7 @@ struct LedgerHistoryTests {
 
     @Test("non-monotonic reads and a visible failed transfer are violations")
     func inconsistentReads() {
-        var history = ListAppendHistory()
+        var history = ListAppendChecker()
         let number = history.beginTransfer(to: [0, 1])
         let first = history.beginRead()
         history.endRead(first, found: [[0], [0], []])
@@ -42,7 +42,7 @@ struct LedgerHistoryTests {
         let second = history.beginRead()
         history.endRead(second, found: [[], [], []])
         #expect(!history.violations().isEmpty)
-        history = ListAppendHistory()
+        history = ListAppendChecker()
         _ = history.beginTransfer(to: [0, 1])
         history.endTransfer(number, wasApplied: false)
         let read = history.beginRead()
@@ -52,7 +52,7 @@ struct LedgerHistoryTests {
 
     @Test("a decreasing fencing token and two holders of one lease are violations")
     func leases() {
-        var leases = LeaseHistory(lifetime: 1_000, skew: 100)
+        var leases = LeaseChecker(lifetime: 1_000, skew: 100)
         let first = leases.acquired(5, above: leases.highestToken, from: 0, to: 10)
         leases.release(first, at: 20)
         _ = leases.acquired(6, above: leases.highestToken, from: 21, to: 30)

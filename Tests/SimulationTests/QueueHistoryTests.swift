@@ -5,7 +5,7 @@ import Testing
 struct QueueHistoryTests {
     @Test("a history in which each acknowledged job appears exactly once is valid")
     func validHistory() {
-        var history = QueueHistory()
+        var history = QueueChecker()
         let jobs = (0..<4).map { _ in history.beginEnqueue() }
         for job in jobs.dropLast() { history.endEnqueue(job, wasApplied: true) }
         let take = history.beginDequeue(2)
@@ -18,7 +18,7 @@ struct QueueHistoryTests {
 
     @Test("a duplicated, rejected or never enqueued job is a violation")
     func invalidHistories() {
-        var history = QueueHistory()
+        var history = QueueChecker()
         let (first, second) = (history.beginEnqueue(), history.beginEnqueue())
         history.endEnqueue(first, wasApplied: true)
         history.endEnqueue(second, wasApplied: false)
@@ -31,7 +31,7 @@ struct QueueHistoryTests {
 
     @Test("a lost job is a violation unless a dequeue of unknown outcome explains it")
     func lost() {
-        var history = QueueHistory()
+        var history = QueueChecker()
         history.endEnqueue(history.beginEnqueue(), wasApplied: true)
         #expect(history.violations(remaining: []).count == 1)
         let take = history.beginDequeue(1)

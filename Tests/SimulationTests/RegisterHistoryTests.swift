@@ -7,7 +7,7 @@ struct RegisterHistoryTests {
     /// and its second ends it.
     private struct HistoryCase {
         let name: String
-        let calls: [Character: RegisterHistory.Effect]
+        let calls: [Character: LinearizabilityChecker.Effect]
         let order: String
         /// Calls that never got a reply.
         var unknownOutcomes: Set<Character> = []
@@ -58,13 +58,13 @@ struct RegisterHistoryTests {
     @Test("the checker reports exactly the first non-linearizable call", arguments: 0..<cases.count)
     func findsFirstViolation(_ index: Int) {
         let testCase = Self.cases[index]
-        var history = RegisterHistory()
+        var history = LinearizabilityChecker()
         var open: Set<Character> = []
         for (moment, call) in testCase.order.enumerated() {
             guard let effect = testCase.calls[call] else { continue }
             let number = Self.number(call)
             if open.insert(call).inserted {
-                var begun: RegisterHistory.Effect?
+                var begun: LinearizabilityChecker.Effect?
                 if case .write = effect { begun = effect }
                 history.begin(
                     number, begun, at: moment * 2,

@@ -6,7 +6,7 @@ import Testing
 @Suite("Crash recovery after every disk operation (D1, D2)")
 struct CrashPointTests {
     /// An in-memory disk that crashes after a given number of steps. A write at the crash is torn.
-    private final class CrashingDisk: SegmentLog, @unchecked Sendable {
+    private final class CrashingDisk: WriteAheadLogStorage, @unchecked Sendable {
         struct Crash: Error {}
 
         var files: [UInt64: [UInt8]] = [:]

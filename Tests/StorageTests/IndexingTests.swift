@@ -7,10 +7,10 @@ struct IndexingTests {
     private static let parts: [[UInt8]] = [[1, 2, 3], [], Array(repeating: 7, count: 5000), [9]]
 
     private static func index(_ bytes: Int, covering job: SegmentIndexingJob) throws
-        -> SearchIndex
+        -> SerializedSearchIndex
     {
         try #require(
-            SearchIndex(
+            SerializedSearchIndex(
                 parts: [Array(repeating: 1, count: bytes)], covered: job.snapshot.tail))
     }
 
@@ -27,8 +27,8 @@ struct IndexingTests {
 
     @Test("an index round-trips through its bytes, part by part")
     func roundTrip() throws {
-        let index = try #require(SearchIndex(parts: Self.parts, covered: 12_345))
-        let again = try #require(SearchIndex(copying: index.bytes))
+        let index = try #require(SerializedSearchIndex(parts: Self.parts, covered: 12_345))
+        let again = try #require(SerializedSearchIndex(copying: index.bytes))
         for each in [index, again] {
             #expect((0..<each.partCount).map { Array(each.part($0)) } == Self.parts)
             #expect(each.covered == 12_345)
@@ -39,20 +39,23 @@ struct IndexingTests {
 
     @Test("a corrupt, truncated or extended index is rejected")
     func corruption() throws {
-        let index = try #require(SearchIndex(parts: Self.parts, covered: 1))
+        let index = try #require(SerializedSearchIndex(parts: Self.parts, covered: 1))
         let intact = Array(index.bytes)
         for length in [0, 1, 15, 16, 79, 80, 100, intact.count - 1] {
             #expect(
-                Array(intact.prefix(length)).withUnsafeBytes { SearchIndex(copying: $0) } == nil)
+                Array(intact.prefix(length)).withUnsafeBytes { SerializedSearchIndex(copying: $0) }
+                    == nil)
         }
-        #expect((intact + [0]).withUnsafeBytes { SearchIndex(copying: $0) } == nil)
+        #expect((intact + [0]).withUnsafeBytes { SerializedSearchIndex(copying: $0) } == nil)
         var random = SeededGenerator(seed: 1)
         var accepted = 0
         for _ in 0..<2000 {
             var bytes = intact
             let offset = Int.random(in: 0..<bytes.count, using: &random)
             bytes[offset] ^= UInt8.random(in: 1...255, using: &random)
-            guard let index = bytes.withUnsafeBytes({ SearchIndex(copying: $0) }) else { continue }
+            guard let index = bytes.withUnsafeBytes({ SerializedSearchIndex(copying: $0) }) else {
+                continue
+            }
             accepted += 1
             #expect((0..<index.partCount).map { Array(index.part($0)) } == Self.parts, "\(offset)")
         }

@@ -80,7 +80,7 @@ struct OverwritingTests {
         for _ in 0..<11 { store.store.tickIndexing() }
         var indexed = 0
         while let job = store.store.nextToIndex() {
-            let index = SearchIndex(parts: [[1]], covered: job.snapshot.tail)
+            let index = SerializedSearchIndex(parts: [[1]], covered: job.snapshot.tail)
             #expect(store.attach(try #require(index), to: job))
             indexed += job.snapshot.tail
         }

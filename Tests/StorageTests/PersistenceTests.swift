@@ -6,7 +6,7 @@ import Testing
 @Suite("Persisted records survive a restart (D2)")
 struct PersistenceTests {
     /// A segment log that stores its files in memory.
-    private final class InMemorySegmentLog: SegmentLog, @unchecked Sendable {
+    private final class InMemorySegmentLog: WriteAheadLogStorage, @unchecked Sendable {
         var files: [UInt64: [UInt8]] = [:]
         var isFull = false
 

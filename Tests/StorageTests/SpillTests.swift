@@ -6,7 +6,7 @@ import Testing
 @Suite("Spilling cold values to disk is transparent (D3)")
 struct SpillTests {
     /// A segment log that only counts spills and can be made to fail them.
-    private final class FakeSegmentLog: SegmentLog, @unchecked Sendable {
+    private final class FakeSegmentLog: WriteAheadLogStorage, @unchecked Sendable {
         var spillCount = 0
         var canSpill = true
 

@@ -119,7 +119,7 @@ final class TestStore {
     /// Returns whether the partition's digest and counters match its records.
     func isConsistent(_ partition: Partition) -> Bool { !store.scrub(partition).isMiscounted }
 
-    func attach(_ index: SearchIndex, to job: SegmentIndexingJob) -> Bool {
+    func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool {
         store.attach(index, to: job)
     }
 

@@ -7,7 +7,7 @@ final class ClientLifecycle: @unchecked Sendable {
     // Sendable: all mutable state is guarded by the lock.
     private enum State {
         case idle
-        case running(Dispatcher)
+        case running(ClientEventLoop)
         case ended(Failure?)
     }
 
@@ -28,9 +28,9 @@ final class ClientLifecycle: @unchecked Sendable {
 
     func start(_ configuration: ClientConfiguration) throws(Failure) {
         if let reason = configuration.validationError { throw Failure(.badConfiguration, reason) }
-        let dispatcher: Dispatcher
+        let dispatcher: ClientEventLoop
         do throws(SocketError) {
-            dispatcher = try Dispatcher(configuration)
+            dispatcher = try ClientEventLoop(configuration)
         } catch {
             throw Failure(.unavailable, "cannot start the client: \(error)")
         }
@@ -49,7 +49,7 @@ final class ClientLifecycle: @unchecked Sendable {
         }
     }
 
-    func dispatcher() throws(Failure) -> Dispatcher {
+    func dispatcher() throws(Failure) -> ClientEventLoop {
         try lock.withLock { () throws(Failure) in
             switch state {
             case .idle: throw .neverStarted

@@ -48,7 +48,7 @@ extension TypedRequest<KeyPlacement> {
     }
 }
 
-extension TypedRequest<[SettingValue]> {
+extension TypedRequest<[SettingReport]> {
     static var settings: Self {
         Self(.settings) { if case .settings(let settings) = $0 { settings } else { nil } }
     }

@@ -123,7 +123,7 @@ enum CollectionTextCodec {
 
 /// Finds the index of an element by name. It uses linear search for a few lookups and builds a
 /// dictionary for many.
-struct ElementLookup {
+struct ElementNameIndex {
     private var table: [[UInt8]: Int]?
 
     init(_ elements: [CollectionElement], expectedLookups count: Int) {

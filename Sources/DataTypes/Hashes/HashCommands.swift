@@ -32,7 +32,7 @@ extension AtomicCommand {
         .reads("hmget", -3, "hash", "Returns the values of the given hash fields.") {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
-            let lookup = ElementLookup(fields, expectedLookups: arguments.count)
+            let lookup = ElementNameIndex(fields, expectedLookups: arguments.count)
             return .array(
                 arguments.rest(1).map { name in
                     reply(lookup.position(of: name, in: fields).map { fields[$0] })
@@ -221,7 +221,7 @@ extension AtomicCommand {
         }
         var fields = try fields(value, context)
         let before = fields.count
-        var lookup = ElementLookup(fields, expectedLookups: arguments.count / 2)
+        var lookup = ElementNameIndex(fields, expectedLookups: arguments.count / 2)
         for index in stride(from: 1, to: arguments.count, by: 2) {
             let (name, text) = (try arguments[index], try arguments[index + 1])
             if let position = lookup.position(of: name, in: fields) {
@@ -242,7 +242,7 @@ extension AtomicCommand {
         _ result: (Int) -> Int64
     ) throws(CommandFailure) -> CommandReply {
         let names = try fieldArguments(arguments, start)
-        let lookup = ElementLookup(fields, expectedLookups: names.count)
+        let lookup = ElementNameIndex(fields, expectedLookups: names.count)
         return .array(
             names.map { name in
                 .integer(lookup.position(of: name, in: fields).map(result) ?? -2)

@@ -30,7 +30,7 @@ extension AtomicCommand {
                     names.allSatisfy { known.contains($0) == (condition == "FXX") }
                 } ?? true
             guard isConditionMet else { return .flag(false) }
-            var lookup = ElementLookup(fields, expectedLookups: names.count)
+            var lookup = ElementNameIndex(fields, expectedLookups: names.count)
             for (name, text) in zip(
                 names, stride(from: 1, to: pairs.count, by: 2).map { pairs[$0] })
             {
@@ -63,7 +63,7 @@ extension AtomicCommand {
             default: throw .syntax
             }
             let names = try fieldArguments(arguments, index)
-            let lookup = ElementLookup(fields, expectedLookups: names.count)
+            let lookup = ElementNameIndex(fields, expectedLookups: names.count)
             let found = names.map { lookup.position(of: $0, in: fields) }
             let replies = found.map { reply($0.map { fields[$0] }) }
             if index > 1, value != nil {
@@ -77,7 +77,7 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             var fields = try fields(value, context)
             let names = try fieldArguments(arguments, 1)
-            let lookup = ElementLookup(fields, expectedLookups: names.count)
+            let lookup = ElementNameIndex(fields, expectedLookups: names.count)
             let replies = names.map {
                 reply(lookup.position(of: $0, in: fields).map { fields[$0] })
             }

@@ -67,7 +67,7 @@ extension TransactionContext {
     private static func key(
         _ key: [UInt8], movedTo database: [UInt8]
     ) throws(CommandFailure) -> [UInt8] {
-        guard let moved = Database.key(key, movedTo: Int64(decimal: database)) else {
+        guard let moved = DatabaseKeyPrefix.key(key, movedTo: Int64(decimal: database)) else {
             throw CommandFailure(text: "ERR DB index is out of range")
         }
         return moved

@@ -7,7 +7,7 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             var members = try elements(value, .set)
             let before = members.count
-            var positions = ElementLookup(members, expectedLookups: arguments.count)
+            var positions = ElementNameIndex(members, expectedLookups: arguments.count)
             for name in arguments.rest(1) where positions.position(of: name, in: members) == nil {
                 positions.insert(name, at: members.count)
                 members.append(CollectionElement(name))
@@ -41,7 +41,7 @@ extension AtomicCommand {
         ) {
             (value, arguments, _) throws(CommandFailure) in
             let members = try elements(value, .set)
-            let positions = ElementLookup(members, expectedLookups: arguments.count)
+            let positions = ElementNameIndex(members, expectedLookups: arguments.count)
             return .array(
                 arguments.rest(1).map { .flag(positions.position(of: $0, in: members) != nil) })
         },

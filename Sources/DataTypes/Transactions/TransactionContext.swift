@@ -104,8 +104,8 @@ package struct TransactionContext: Sendable {
         }
         guard database > 0 else { return perform(command) }
         let positions = Self.keyPositions(of: command, withPatterns: true)
-        let reply = perform(Database.translated(command, at: positions, to: database))
-        return Database.translated(reply, from: database)
+        let reply = perform(DatabaseKeyPrefix.translated(command, at: positions, to: database))
+        return DatabaseKeyPrefix.translated(reply, from: database)
     }
 
     private static let missingInputReply = CommandReply.error(
@@ -239,7 +239,7 @@ package struct TransactionContext: Sendable {
         let known = Set(found)
         let added = values.filter { key, value in
             guard let value, !value.contentType.isHidden, !known.contains(key),
-                let name = Database.name(of: key.bytes, in: database)
+                let name = DatabaseKeyPrefix.name(of: key.bytes, in: database)
             else { return false }
             return RedisGlob.matches(pattern[...], name[...])
         }
@@ -248,5 +248,7 @@ package struct TransactionContext: Sendable {
     }
 
     /// Returns a key's name as clients see it, without the database prefix.
-    func name(of key: Key) -> [UInt8] { Database.name(of: key.bytes, in: database) ?? key.bytes }
+    func name(of key: Key) -> [UInt8] {
+        DatabaseKeyPrefix.name(of: key.bytes, in: database) ?? key.bytes
+    }
 }

@@ -30,9 +30,9 @@ package struct KeyringReport: Hashable, Sendable {
         package var name: String
         package var state: SyncState
         /// The keyring that the node last reported; nil if it has not reported yet or has none.
-        package var ring: Keyring?
+        package var ring: KeyringMetadata?
 
-        package init(id: NodeID, name: String, state: SyncState, ring: Keyring?) {
+        package init(id: NodeID, name: String, state: SyncState, ring: KeyringMetadata?) {
             self.id = id
             self.name = name
             self.state = state
@@ -41,11 +41,11 @@ package struct KeyringReport: Hashable, Sendable {
     }
 
     /// The keyring of the reporting node.
-    package var ring: Keyring
+    package var ring: KeyringMetadata
     /// The status of every node, starting with the reporting node.
     package var nodes: [NodeStatus]
 
-    package init(ring: Keyring, nodes: [NodeStatus]) {
+    package init(ring: KeyringMetadata, nodes: [NodeStatus]) {
         self.ring = ring
         self.nodes = nodes
     }

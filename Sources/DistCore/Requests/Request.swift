@@ -74,7 +74,7 @@ package enum Response: Hashable, Sendable {
     indirect case topology(Topology)
     case members([MemberStatus])
     indirect case explanation(KeyPlacement)
-    case settings([SettingValue])
+    case settings([SettingReport])
     indirect case keyring(KeyringReport)
     indirect case repair(RepairReport)
     indirect case chaos(ChaosReport)
@@ -252,7 +252,7 @@ package struct KeyPlacement: Hashable, Sendable {
 }
 
 /// The name, value and source of one setting of a running node.
-package struct SettingValue: Hashable, Sendable {
+package struct SettingReport: Hashable, Sendable {
     package var name: String
     package var value: String
     /// The source of the value: `default`, `file PATH`, `environment NAME` or `flag --name`.

@@ -277,7 +277,7 @@ extension AntiEntropy {
         guard !confirmed.isEmpty else {
             return scheduleNextComparison(peer, wasInSync: false, &context)
         }
-        let expected = ReconciliationPlan.expectedDifferences(
+        let expected = ReconciliationEncoding.expectedDifferences(
             differing: confirmed.count,
             of: context.topology?.partitions(sharedBy: context.id, and: peer).count ?? 0)
         update(peer) { state in

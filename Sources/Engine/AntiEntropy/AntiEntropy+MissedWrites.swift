@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// Reports that `owner` has missed writes in the given partitions. A coordinator sends it to that
 /// owner and, for partitions that the coordinator does not own, to the other owners.
-struct ReplicaBehindMessage: DecodedMessage, Equatable {
+struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.behind
 
     var owner: NodeID

@@ -95,7 +95,7 @@ extension AntiEntropy {
     }
 
     /// Sends a message of an exchange and adds its size to the metrics.
-    func send<Message: DecodedMessage>(
+    func send<Message: DecodablePeerMessage>(
         _ message: Message, in id: ExchangeID, _ context: inout NodeContext
     ) {
         let body = message.encoded()
@@ -191,7 +191,7 @@ extension AntiEntropy {
     ) -> SketchReplyMessage {
         guard let index = snapshots.index(forKey: id) else { return .unavailable }
         let entries = snapshots.values[index].entries
-        switch ReconciliationPlan.next(
+        switch ReconciliationEncoding.next(
             ours: entries.count, theirs: theirs, sent: count, expected: expected)
         {
         case .list: return .list(entries.map(\.name))
@@ -219,7 +219,7 @@ extension AntiEntropy {
             finish(id, &context, replica)
         case .list(let entryIDs):
             let entries = snapshots[id]?.entries.map(\.name) ?? []
-            let difference = ReconciliationPlan.difference(entries, entryIDs.sorted())
+            let difference = ReconciliationEncoding.difference(entries, entryIDs.sorted())
             startTransfer(id, ours: difference.ours, theirs: difference.theirs, &context, &replica)
         case .symbols(let symbols, let first, _):
             guard Int(first) == decoder.count, !symbols.isEmpty else { return }

@@ -23,7 +23,7 @@ package struct AntiEntropyMetrics: Sendable {
 }
 
 /// Metrics for anti-entropy, repair and scrubbing.
-extension MetricsReport {
+extension PrometheusRenderer {
     static func antiEntropy(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let repair = node.metrics.antiEntropy
         report.counter(

@@ -9,7 +9,7 @@ import GrepvineTransport
 /// - `done` closes the exchange.
 /// - `ended` reports the result to the initiator after the sender has fetched the records offered
 ///   to it.
-enum AntiEntropyFetchMessage: DecodedMessage, Equatable {
+enum AntiEntropyFetchMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.fetch
 
     case first([UInt64], HorizonList)
@@ -134,7 +134,7 @@ struct AntiEntropyFetchReplyMessage: PeerMessage {
 
 /// Lists the IDs of entries that the sender has and the receiver lacks, so that the receiver can
 /// fetch them.
-struct AntiEntropyOfferMessage: DecodedMessage, Equatable {
+struct AntiEntropyOfferMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.offer
 
     var entryIDs: [UInt64]

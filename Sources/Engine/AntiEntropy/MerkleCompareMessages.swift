@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// Carries salted Merkle tree hashes of the partitions that two owners share. The root is sent
 /// first, and leaves only for branches that differ, so replicas in sync exchange one small message
 /// each way (rule A1).
-struct MerkleCompareMessage: DecodedMessage, Equatable {
+struct MerkleCompareMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.merkleCompare
 
     /// The level of the tree to compare.
@@ -75,7 +75,7 @@ struct MerkleCompareMessage: DecodedMessage, Equatable {
 
 /// Reply to `MerkleCompareMessage`: the roots are equal, the sender's branch hashes if they are
 /// not, or the partitions whose leaves differ.
-enum MerkleCompareReplyMessage: DecodedMessage, Equatable {
+enum MerkleCompareReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.merkleCompareReply
 
     case equal

@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// Starts an anti-entropy exchange, or requests more of the peer's sketch: a compact encoding of
 /// its record IDs, from which the sender decodes which records differ. The frame's request ID
 /// identifies the exchange (rule A2).
-enum SketchMessage: DecodedMessage, Equatable {
+enum SketchMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.sketch
 
     /// The parameters of an exchange, which covers the records of `partitions` with timestamps up
@@ -70,7 +70,7 @@ enum SketchMessage: DecodedMessage, Equatable {
 
 /// Reply to `SketchMessage`: the digests are equal, the full list of entry IDs, more coded symbols,
 /// or a rejection.
-enum SketchReplyMessage: DecodedMessage, Equatable {
+enum SketchReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.sketchReply
 
     case equal

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// `forward`: carries an atomic command to the proposer for its key.
-struct ForwardCommandMessage: DecodedMessage {
+struct ForwardCommandMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.forward
 
     var command: AtomicCommand
@@ -27,7 +27,7 @@ struct ForwardCommandMessage: DecodedMessage {
 }
 
 /// `forwardReply`: the proposer's response to a forwarded command, to be relayed to the client.
-struct ForwardCommandReplyMessage: DecodedMessage {
+struct ForwardCommandReplyMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.forwardReply
 
     var response: Response
@@ -86,7 +86,7 @@ struct PrepareRejectedMessage: EmptyMessage {
 
 /// `promiseRelease`: releases a promise on a replica, because the command will not write. The body
 /// is encoded like that of `prepare`.
-struct PromiseReleaseMessage: DecodedMessage {
+struct PromiseReleaseMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.promiseRelease
 
     var ballot: Version

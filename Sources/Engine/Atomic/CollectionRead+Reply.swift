@@ -12,7 +12,7 @@ extension CollectionPageRequest {
     /// record that lists its chunks); the key's proposer then has to reply.
     func reply(mayReadDisk: Bool, localChunk: ([UInt8]) -> [UInt8]?) -> CommandReply? {
         guard let root else { return nil }
-        guard let layout = CollectionLayout(root) else { return CollectionPage.invalidRoot }
+        guard let layout = CollectionTextLayout(root) else { return CollectionPage.invalidRoot }
         let limit = mayReadDisk ? min(maxBytes, Self.maxDiskPageSize) : maxBytes
         let range = layout.range(from: cursor, maxBytes: limit, minCount: 1)
         return layout.page(range, chunk: localChunk)?.reply
@@ -30,7 +30,7 @@ extension CollectionPageRequest {
             return CollectionPage.staleRoot
         }
         let source = root ?? Root(current.contentType, current.bytes)
-        guard let layout = CollectionLayout(source) else {
+        guard let layout = CollectionTextLayout(source) else {
             return root == nil ? CollectionPage.staleRoot : CollectionPage.invalidRoot
         }
         // If the request has no root (the record that lists the chunks), the reply includes it. The
@@ -61,7 +61,7 @@ extension CollectionPageRequest {
     }
 }
 
-extension AtomicCommands {
+extension AtomicCommandCoordinator {
     /// Builds the proposer's reply to a page request. If it returns the current root and more pages
     /// follow, the root's chunks are pinned so that the client can read those pages.
     mutating func reply(

@@ -36,7 +36,7 @@ struct OrphanChunkCollector {
     }
 }
 
-extension AtomicCommands {
+extension AtomicCommandCoordinator {
     mutating func scanForOrphanChunks(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard orphanChunks.nextScan <= context.now.instant else { return }
         orphanChunks.nextScan = context.now.instant + OrphanChunkCollector.interval

@@ -6,7 +6,7 @@ import GrepvineTransport
 ///
 /// The body holds the command's request ID (8 bytes), `forwardedAt` (8), `version` or zeroes (16),
 /// and the key.
-struct OutcomeQuery: DecodedMessage, Equatable {
+struct OutcomeQuery: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.outcomeQuery
 
     var requestID: UInt64
@@ -56,7 +56,7 @@ struct OutcomeQuery: DecodedMessage, Equatable {
 ///
 /// The body holds a code (8 bytes). For `accepted`, the version (16) follows, and then the
 /// command's response if the replica has it.
-enum OutcomeReply: DecodedMessage, Equatable {
+enum OutcomeReply: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.outcomeReply
 
     /// The replica has not accepted a record that the command produced, and never will.

@@ -110,7 +110,7 @@ struct ReplyCache {
             let count = reader.readUInt32(), let replies = reader.read(count: Int(count))
         {
             let version = Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
-            for (id, response) in ForwardedReplies(replies) {
+            for (id, response) in ForwardedReplyCodec(replies) {
                 // A preempted proposer writes again with a higher ballot; keep the latest reply.
                 guard version >= table?[id]?.version ?? .zero else { continue }
                 table?[id] = CachedReply(version: version, response: response)
@@ -128,7 +128,7 @@ struct ReplyCache {
 
     func isAnyRevoked(in replies: UnsafeRawBufferPointer) -> Bool {
         !revoked.isEmpty
-            && ForwardedReplies(Array(replies)[...]).contains { revoked[$0.id] != nil }
+            && ForwardedReplyCodec(Array(replies)[...]).contains { revoked[$0.id] != nil }
     }
 }
 
@@ -137,7 +137,7 @@ struct ReplyCache {
 ///
 /// Each entry holds the forwarding node (16 bytes), its request ID (8), the response length (4) and
 /// the response. Iteration stops at the first malformed entry.
-struct ForwardedReplies: Sequence, IteratorProtocol {
+struct ForwardedReplyCodec: Sequence, IteratorProtocol {
     private var reader: ByteReader
 
     init(_ bytes: ArraySlice<UInt8>) { reader = ByteReader(bytes) }

@@ -15,7 +15,7 @@ package struct ClientReplies: ~Copyable {
     /// this exceeds a limit (rule W6).
     func pendingBytes(hasEffects: Bool) -> Int { (hasEffects ? valueBytes : 0) + fastPath.bytes }
 
-    mutating func add(_ response: Response, to id: RequestID, in effects: inout [Effect]) {
+    mutating func add(_ response: Response, to id: RequestID, in effects: inout [NodeEffect]) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: response.version) }
         var id = id
         id.keyOrderTicket = 0

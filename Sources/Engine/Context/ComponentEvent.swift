@@ -22,7 +22,7 @@ enum ComponentEvent {
     case metadataChanged
 
     /// A message that this node has sent to itself.
-    indirect case message(any DecodedMessage, MessageEnvelope)
+    indirect case message(any DecodablePeerMessage, MessageEnvelope)
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(UInt64)
 
@@ -81,7 +81,7 @@ extension NodeContext {
     ///
     /// - Parameters:
     ///   - isSingleRecord: Whether the record is valid without any other record being written.
-    ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplies`.
+    ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
         replies: [UInt8] = []

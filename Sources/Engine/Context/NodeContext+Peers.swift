@@ -13,7 +13,7 @@ extension NodeContext {
 
     /// Sends a message to a peer or to this node. A message to this node is delivered after the
     /// sending component returns. Returns false if the message definitely will not be sent.
-    mutating func send<Message: DecodedMessage>(
+    mutating func send<Message: DecodablePeerMessage>(
         _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil,
         includesSendTime: Bool = false
     ) -> Bool {

@@ -34,7 +34,7 @@ package struct NodeContext: ~Copyable {
 
     // Output.
     /// Effects waiting for the runtime to perform them.
-    package var effects: [Effect] = []
+    package var effects: [NodeEffect] = []
     package var replies = ClientReplies()
     /// Notifications between components, until `Node.dispatchEvents` delivers them.
     var events: [ComponentEvent] = []

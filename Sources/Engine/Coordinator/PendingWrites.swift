@@ -9,7 +9,7 @@ struct PendingWrite {
         /// A client's retry under the version of an earlier attempt that may have been applied
         /// (rule W4).
         case retry(RequestID, existed: Bool)
-        case readRepair(ReadRepair)
+        case readRepair(ReadRepairID)
         /// The accept phase of a Paxos round of atomic commands on the key.
         case atomic(Key)
         /// A new chunk, which must be stored before its collection references it. Carries the

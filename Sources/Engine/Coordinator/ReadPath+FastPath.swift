@@ -51,7 +51,7 @@ extension ReadPath {
         guard requiredReplies > 0, isLocalOwner || valueSizeEstimate <= Self.maxFastPathValueSize
         else { return false }
         // With a single replica, a read at ONE is never stale, so it is treated as QUORUM.
-        var read = FastRead(
+        var read = PendingFastRead(
             request, hash, owners == 1 ? .quorum : level, startedAt: context.now.instant,
             deadline: end, requiredReplies: requiredReplies, isLocalOwner: isLocalOwner,
             usesFastReply: usesFastReply)
@@ -104,7 +104,7 @@ extension ReadPath {
     /// in order, and the load stays even. With eviction enabled, the owner that decides evictions
     /// is queried instead, because it has to see which keys are read (rule E1).
     private func nextOwner(
-        for read: FastRead, _ context: borrowing NodeContext
+        for read: PendingFastRead, _ context: borrowing NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
@@ -295,7 +295,7 @@ extension ReadPath {
     }
 
     /// Records a timeout for each queried replica that has not replied.
-    mutating func recordTimeout(of read: FastRead, _ context: inout NodeContext) {
+    mutating func recordTimeout(of read: PendingFastRead, _ context: inout NodeContext) {
         let owners = context.topology?.owners(of: read.hash.partition) ?? []
         for (ownerIndex, owner) in owners.enumerated() where read.awaitsReply(ownerIndex) {
             context.recordTimeout(of: owner)

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Identifies a read repair in flight: a record, identified by its version (rule V2), and the stale
 /// replica that it is sent to.
-struct ReadRepair: Hashable {
+struct ReadRepairID: Hashable {
     let version: Version
     let owner: NodeID
     /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
@@ -36,7 +36,7 @@ extension ReadPath {
         _ owner: NodeID, with record: Record, for read: UInt64?, _ context: inout NodeContext
     ) {
         let ballot = read.flatMap { generalPath[$0]?.ballot }
-        let repair = ReadRepair(version: record.version, owner: owner, ballot: ballot)
+        let repair = ReadRepairID(version: record.version, owner: owner, ballot: ballot)
         let isInFlight = repairs[repair] != nil
         repairs[repair, default: []] += read.map { [$0] } ?? []
         guard !isInFlight else { return }
@@ -55,7 +55,7 @@ extension ReadPath {
 
     /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
     mutating func handleRepairOutcome(
-        _ repair: ReadRepair, _ partition: Partition, with outcome: WriteCoordinator.Outcome,
+        _ repair: ReadRepairID, _ partition: Partition, with outcome: WriteCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let readers = repairs.removeValue(forKey: repair) ?? []
@@ -77,7 +77,7 @@ extension ReadPath {
     }
 
     private mutating func resumeAfterRepair(
-        _ id: UInt64, _ repair: ReadRepair, _ result: ReadCoordinator.RepairResult,
+        _ id: UInt64, _ repair: ReadRepairID, _ result: ReadCoordinator.RepairResult,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let deadline = generalPath[id]?.deadline else { return }

@@ -7,7 +7,7 @@ import GrepvineTransport
 struct ReadPath: ~Copyable {
     /// The fast-path reads in flight, with their keys. A client's read stays here as long as the
     /// queried replicas reply and agree (design decision 0040).
-    var fastPath: FastPathRequestQueue<FastRead>
+    var fastPath: FastPathRequestQueue<PendingFastRead>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = ReplicaPrefetchBatch()
     var bufferedValues = UnconfirmedReadValues()
@@ -19,7 +19,7 @@ struct ReadPath: ~Copyable {
     /// decays with each smaller value.
     private(set) var valueSizeEstimate = maxFastPathValueSize
     /// The read repairs in flight, each with the IDs of the reads that wait for it.
-    var repairs: [ReadRepair: [UInt64]] = [:]
+    var repairs: [ReadRepairID: [UInt64]] = [:]
     var hedging: ReadHedging
 
     /// - Parameter firstID: The start of the fast path's request IDs; see `FastPathRequestQueue`.

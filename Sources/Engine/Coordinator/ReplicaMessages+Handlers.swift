@@ -18,7 +18,7 @@ extension WriteMessage: PeerMessage {
     }
 }
 
-extension WriteReplyMessage: DecodedMessage {
+extension WriteReplyMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.writeReply
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
@@ -42,7 +42,7 @@ extension ReadMessage: PeerMessage {
     }
 }
 
-extension ReadReplyMessage: DecodedMessage {
+extension ReadReplyMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.readReply
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {

@@ -83,7 +83,7 @@ extension WritePath {
         var source = source
         source.version = context.clock.next(at: context.now.wall)
         let id = fastPath.nextID
-        let write = FastWrite(
+        let write = PendingFastWrite(
             request, source.version, hash, startedAt: context.now.instant, deadline: end,
             owners: owners,
             localIndex: isLocalOwner

@@ -7,7 +7,7 @@ import GrepvineTransport
 struct WritePath: ~Copyable {
     /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
     /// long as all replicas are reachable and accept it (design decision 0040).
-    var fastPath: FastPathRequestQueue<FastWrite>
+    var fastPath: FastPathRequestQueue<PendingFastWrite>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = ReplicaPrefetchBatch()
     /// The general-path writes in flight.

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Metrics for the memory limit, memory per key and eviction.
-extension MetricsReport {
+extension PrometheusRenderer {
     static func evictions(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let store = node.store.statistics
         report.gauge(

@@ -11,7 +11,7 @@ struct CoordinatedGrep {
         /// (rule G4).
         let owner: NodeID
         /// Owners that were already tried for these partitions.
-        var attempts = SearchAttempts()
+        var attempts = FailedSearchAttempts()
         /// The partitions assigned to the replica, minus those that it skipped.
         var partitions: PartitionSet
         /// The ID of the search, which is the request ID that opened it.

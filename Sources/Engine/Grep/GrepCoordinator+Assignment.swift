@@ -6,7 +6,8 @@ import GrepvineScan
 extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
-        _ partitions: PartitionSet, after: Key?, attempts: SearchAttempts = SearchAttempts(),
+        _ partitions: PartitionSet, after: Key?,
+        attempts: FailedSearchAttempts = FailedSearchAttempts(),
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -51,7 +52,7 @@ extension GrepCoordinator {
     /// Opens a search on each assigned owner. If `hedgeOf` is given, they are hedges of that
     /// search.
     mutating func open(
-        _ assignments: [NodeID: PartitionSet], after: Key?, attempts: SearchAttempts,
+        _ assignments: [NodeID: PartitionSet], after: Key?, attempts: FailedSearchAttempts,
         hedgeOf: UInt64? = nil,
         for id: UInt64, _ context: inout NodeContext
     ) {

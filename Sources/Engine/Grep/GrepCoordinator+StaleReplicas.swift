@@ -7,7 +7,7 @@ extension GrepCoordinator {
     /// are usually in flight. Meanwhile a placeholder search holds back the other replicas' hits,
     /// because results are in key order and these partitions may contain earlier keys.
     mutating func deferSearch(
-        _ partitions: PartitionSet, after: Key?, attempts: SearchAttempts, for id: UInt64,
+        _ partitions: PartitionSet, after: Key?, attempts: FailedSearchAttempts, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard !attempts.allowsStale else { return }
@@ -16,12 +16,12 @@ extension GrepCoordinator {
         guard context.now.instant < since + delay * 2 else {
             streams[id]?.markMissing(partitions, .stale)
             // Stop waiting: search the stale data, and report the result as incomplete.
-            var finalAttempt = SearchAttempts(failed: attempts.failed)
+            var finalAttempt = FailedSearchAttempts(failed: attempts.failed)
             finalAttempt.allowsStale = true
             return search(
                 partitions, after: after, attempts: finalAttempt, for: id, &context, replica)
         }
-        let retry = SearchAttempts(failed: attempts.failed, staleSince: since)
+        let retry = FailedSearchAttempts(failed: attempts.failed, staleSince: since)
         let search = context.nextID()
         streams[id]?.add(
             CoordinatedGrep.ReplicaSearch(

@@ -3,7 +3,7 @@ import GrepvineScan
 import GrepvineTransport
 
 /// Starts a search of the given partitions on a replica, which replies with the first batch.
-struct GrepOpenMessage: DecodedMessage, Equatable {
+struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.grepOpen
 
     var partitions: PartitionSet
@@ -78,7 +78,7 @@ extension GrepPosition {
 }
 
 /// A batch of one replica's hits in key order, with the partitions that it did not search.
-struct GrepBatchMessage: DecodedMessage, Equatable {
+struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.grepBatch
 
     /// Sequence number of the batch, starting at 0.
@@ -147,7 +147,7 @@ extension SearchStats {
 }
 
 /// Requests the batch with the given sequence number.
-struct GrepNextMessage: DecodedMessage {
+struct GrepNextMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.grepNext
 
     var batch: UInt64

@@ -25,7 +25,7 @@ package struct GrepMetrics: Sendable {
     package var indexesDiscarded: UInt64 = 0
 }
 
-extension MetricsReport {
+extension PrometheusRenderer {
     static func greps(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let metrics = node.metrics.grep
         report.counter(

@@ -22,7 +22,7 @@ extension SegmentIndexer {
         guard !isBuilding, let job = replica.store.nextToIndex() else { return }
         isBuilding = true
         context.effects.append(
-            .index(IndexTask(order: job, blockSize: context.configuration.indexBlockSize)))
+            .index(TrigramIndexTask(order: job, blockSize: context.configuration.indexBlockSize)))
     }
 
     /// Attaches a finished index to its segment, or discards it if the segment was freed or memory

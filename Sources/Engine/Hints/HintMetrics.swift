@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Metrics for hinted handoff.
-extension MetricsReport {
+extension PrometheusRenderer {
     static func hints(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         report.gauge(
             "hints",

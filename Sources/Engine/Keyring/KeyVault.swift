@@ -16,7 +16,7 @@ package final class KeyVault {
     }
 
     private let cluster: String
-    package private(set) var ring: Keyring
+    package private(set) var ring: KeyringMetadata
     private var entries: [KeyID: KeyEntry]
     /// Secret keys recently received in encrypted keyring messages, kept until the node decides
     /// whether to install them.
@@ -67,11 +67,11 @@ package final class KeyVault {
 
     /// Converts an incoming datagram into an event, decrypting it if necessary. The datagram names
     /// its key, so a forgery costs only one decryption attempt.
-    package func event(for datagram: [UInt8], from address: Address) -> Event {
-        guard GossipEnvelope.format(of: datagram[...]) == .encrypted else {
+    package func event(for datagram: [UInt8], from address: Address) -> NodeEvent {
+        guard GossipDatagramFraming.format(of: datagram[...]) == .encrypted else {
             return .datagram(datagram, from: address)
         }
-        func failure(_ reason: DecryptionFailure.Reason) -> Event {
+        func failure(_ reason: DecryptionFailure.Reason) -> NodeEvent {
             .decryptionFailed(DecryptionFailure(reason, size: datagram.count), from: address)
         }
         guard let layout = EncryptedDatagramLayout(datagram) else { return failure(.malformed) }
@@ -111,7 +111,7 @@ extension KeyVault {
         return order.change
     }
 
-    private func ring(in envelope: [UInt8]) -> Keyring? {
+    private func ring(in envelope: [UInt8]) -> KeyringMetadata? {
         guard let content = decrypt(envelope, .ring).flatMap(KeyringMaterial.init) else {
             return nil
         }
@@ -141,7 +141,7 @@ extension KeyVault {
 
     /// Replaces the vault's secret keys with exactly those that `new` lists. Does nothing if one of
     /// them is neither installed nor among the recently received keys.
-    private func install(_ new: Keyring) {
+    private func install(_ new: KeyringMetadata) {
         var next: [KeyID: KeyEntry] = [:]
         for id in new.keys {
             let known = entries[id] ?? staged.last { $0.id == id }.map(KeyEntry.init)

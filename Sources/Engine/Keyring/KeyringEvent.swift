@@ -7,7 +7,7 @@ package enum KeyringEvent {
     case changeDecrypted(KeyringChange?, RequestID)
     /// A peer's decrypted keyring; nil if decryption failed. The `KeyVault` holds its secret keys
     /// until the node decides whether to install them.
-    case offerDecrypted(Keyring?, from: NodeID, request: UInt64)
+    case offerDecrypted(KeyringMetadata?, from: NodeID, request: UInt64)
     /// This node's keyring, encrypted for sending to a peer.
     case offerEncrypted([UInt8], to: NodeID, request: UInt64)
 }
@@ -19,5 +19,5 @@ package enum KeyringEffect {
     /// Encrypts the current keyring and its secret keys with the given key.
     case encryptOffer(under: KeyID, to: NodeID, request: UInt64)
     /// Makes this the current keyring and persists it.
-    case install(Keyring)
+    case install(KeyringMetadata)
 }

@@ -1,11 +1,11 @@
 import GrepvineDistCore
 
 /// Reports the version and key IDs of the sender's keyring, without the secret keys.
-struct KeyringStateMessage: DecodedMessage, Hashable {
+struct KeyringStateMessage: DecodablePeerMessage, Hashable {
     static let kind = PeerMessageKind.keyringState
 
     /// Nil if the sender has no keys.
-    var ring: Keyring?
+    var ring: KeyringMetadata?
     /// Whether the receiver should reply with its own keyring state.
     var wantsReply = false
     /// Whether this message ends the exchange, so that the receiver must not respond by sending its
@@ -22,14 +22,14 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
         return body.bytes
     }
 
-    init(_ ring: Keyring?, wantsReply: Bool = false, isFinal: Bool = false) {
+    init(_ ring: KeyringMetadata?, wantsReply: Bool = false, isFinal: Bool = false) {
         self.ring = ring
         self.wantsReply = wantsReply
         self.isFinal = isFinal
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count <= 13 + Keyring.capacity * 4 else { return nil }
+        guard body.count <= 13 + KeyringMetadata.capacity * 4 else { return nil }
         var reader = ByteReader(Array(body))
         guard let flags = reader.readUInt8(), flags <= 3 else { return nil }
         wantsReply = flags & 1 != 0
@@ -43,7 +43,7 @@ struct KeyringStateMessage: DecodedMessage, Hashable {
             guard let key = reader.readUInt32() else { return nil }
             keys.append(KeyID(rawValue: key))
         }
-        ring = Keyring(number: number, keys: keys, primary: KeyID(rawValue: primary))
+        ring = KeyringMetadata(number: number, keys: keys, primary: KeyID(rawValue: primary))
         guard ring != nil else { return nil }
     }
 

@@ -5,10 +5,10 @@ import GrepvineDistCore
 struct KeyringSync {
     /// The keyring state that a peer last reported.
     enum PeerKeyring {
-        case ring(Keyring)
+        case ring(KeyringMetadata)
         case keyless
 
-        var ring: Keyring? {
+        var ring: KeyringMetadata? {
             if case .ring(let ring) = self { return ring }
             return nil
         }
@@ -27,7 +27,7 @@ struct KeyringSync {
     /// Maximum number of concurrent operator requests; further ones are rejected (rule W6).
     static let maxPendingRequests = 16
 
-    var ring: Keyring?
+    var ring: KeyringMetadata?
     /// The last reported state of each peer. Never iterated, so its order cannot affect
     /// determinism.
     var peerKeyrings: [NodeID: PeerKeyring] = [:]
@@ -116,7 +116,7 @@ extension KeyringSync {
     }
 
     private mutating func offerToAll(
-        _ ring: Keyring, _ request: RequestID, _ context: inout NodeContext
+        _ ring: KeyringMetadata, _ request: RequestID, _ context: inout NodeContext
     ) {
         var query = PendingRequest(request: request, waiting: [])
         let id = context.nextID()
@@ -139,7 +139,9 @@ extension KeyringSync {
         return true
     }
 
-    private mutating func install(_ ring: Keyring, cause: String, _ context: inout NodeContext) {
+    private mutating func install(
+        _ ring: KeyringMetadata, cause: String, _ context: inout NodeContext
+    ) {
         self.ring = ring
         context.effects.append(.keyring(.install(ring)))
         context.log(
@@ -153,7 +155,7 @@ extension KeyringSync {
     /// Installs a peer's keyring if it is newer, and replies with this node's state. `ring` is nil
     /// if decryption failed.
     private mutating func handleOffer(
-        _ ring: Keyring?, from peer: NodeID, _ request: UInt64, _ context: inout NodeContext
+        _ ring: KeyringMetadata?, from peer: NodeID, _ request: UInt64, _ context: inout NodeContext
     ) {
         if let ring, let mine = self.ring, ring.version > mine.version {
             peerKeyrings[peer] = .ring(ring)
@@ -233,14 +235,16 @@ extension KeyringSync {
 extension KeyringSync {
     /// Names of the members that are unreachable or not known to have this keyring. Before a
     /// cluster forms, all peers count as members.
-    private func unconfirmed(_ ring: Keyring, _ context: borrowing NodeContext) -> [String] {
+    private func unconfirmed(_ ring: KeyringMetadata, _ context: borrowing NodeContext) -> [String]
+    {
         context.peers.all.filter { peer in
             (context.topology == nil || context.topology?.member(peer.id) != nil)
                 && !(peer.isReachable && peerKeyrings[peer.id]?.ring == ring)
         }.map(\.name)
     }
 
-    private func report(_ ring: Keyring, _ context: borrowing NodeContext) -> KeyringReport {
+    private func report(_ ring: KeyringMetadata, _ context: borrowing NodeContext) -> KeyringReport
+    {
         let own = KeyringReport.NodeStatus(
             id: context.id, name: context.configuration.name, state: .current, ring: ring)
         return KeyringReport(
@@ -254,7 +258,7 @@ extension KeyringSync {
                 })
     }
 
-    private func syncState(of peer: PeerState, _ ring: Keyring) -> KeyringReport.SyncState {
+    private func syncState(of peer: PeerState, _ ring: KeyringMetadata) -> KeyringReport.SyncState {
         guard peer.isReachable else { return .unreachable }
         switch peerKeyrings[peer.id] {
         case nil: return .silent
@@ -285,7 +289,9 @@ extension KeyringSync {
         case .full:
             Failure(
                 .badRequest,
-                "the keyring is full, the limit is \(Keyring.capacity) keys; remove one first")
+                "the keyring is full, the limit is \(KeyringMetadata.capacity) keys;"
+                    + " remove one first"
+            )
         case .noSuchKey(let key): Failure(.badRequest, "key \(key) is not in the keyring")
         case .isPrimary(let key):
             Failure(

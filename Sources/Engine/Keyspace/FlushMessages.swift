@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Instructs a member to drop all records with timestamps up to `limit`, for FLUSHALL. A limit of 0
 /// only requests a reply, whose frame header carries the member's clock.
-struct FlushMessage: DecodedMessage, Equatable {
+struct FlushMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.flush
 
     var limit: HybridTimestamp

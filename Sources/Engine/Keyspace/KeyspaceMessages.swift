@@ -14,7 +14,7 @@ package struct KeyspaceQueryResult: Hashable, Sendable {
 }
 
 /// Requests the number of live keys in a set of partitions, or a page of one partition's keys.
-struct KeyspaceQueryMessage: DecodedMessage, Equatable {
+struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.keys
 
     enum Query: Equatable {
@@ -76,7 +76,7 @@ struct KeyspaceQueryMessage: DecodedMessage, Equatable {
     }
 }
 
-extension KeyspaceQueryResult: DecodedMessage {
+extension KeyspaceQueryResult: DecodablePeerMessage {
     static let kind = PeerMessageKind.keysReply
 
     func encoded() -> [UInt8] {

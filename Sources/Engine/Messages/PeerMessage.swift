@@ -4,7 +4,7 @@ import GrepvineTransport
 /// A type of message between nodes, which defines its kind, its decoding and the component that
 /// handles it.
 ///
-/// Most messages conform to `DecodedMessage`. Those that carry records or many keys conform
+/// Most messages conform to `DecodablePeerMessage`. Those that carry records or many keys conform
 /// directly and are parsed in place in the connection's buffer.
 protocol PeerMessage {
     static var kind: PeerMessageKind { get }
@@ -18,7 +18,7 @@ protocol PeerMessage {
 
 /// A message that is decoded into a value before it is handled. A node can also send such a message
 /// to itself.
-protocol DecodedMessage: PeerMessage {
+protocol DecodablePeerMessage: PeerMessage {
     /// Decodes a frame body; nil if it is malformed.
     init?(decoding body: UnsafeRawBufferPointer)
 
@@ -28,7 +28,7 @@ protocol DecodedMessage: PeerMessage {
     func deliver(_ envelope: MessageEnvelope, to node: inout Node)
 }
 
-extension DecodedMessage {
+extension DecodablePeerMessage {
     static func receive(
         _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
@@ -39,7 +39,7 @@ extension DecodedMessage {
 }
 
 /// A message without a body, fully described by its kind and envelope.
-protocol EmptyMessage: DecodedMessage {
+protocol EmptyMessage: DecodablePeerMessage {
     init()
 }
 

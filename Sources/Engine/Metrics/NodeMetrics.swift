@@ -115,7 +115,7 @@ package struct NodeMetrics: Sendable {
     }
 }
 
-extension MetricsReport {
+extension PrometheusRenderer {
     /// Writes the build version and the standard Prometheus process metrics.
     static func process(_ metrics: NodeMetrics, _ report: inout PrometheusWriter) {
         report.header(

@@ -11,7 +11,7 @@ struct ClockMessage: EmptyMessage {
 }
 
 /// Reply to `ClockMessage` with the sender's wall-clock time and, if it knows it, the cluster time.
-struct ClockReplyMessage: DecodedMessage, Equatable {
+struct ClockReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.clockReply
 
     var reading: ClusterTime.ClockReading

@@ -7,7 +7,7 @@ extension GossipFilter {
     mutating func admits(_ bytes: [UInt8], from address: Address, _ context: inout NodeContext)
         -> Bool
     {
-        switch GossipEnvelope.format(of: bytes[...]) {
+        switch GossipDatagramFraming.format(of: bytes[...]) {
         case .notice:
             if let notice = RejectionNotice(bytes[...]) {
                 handleNotice(notice, from: address, &context)

@@ -133,7 +133,7 @@ package struct Checkpoint: Hashable, Sendable {
 }
 
 /// The log segments and checkpoint that a previous boot left in the data directory.
-package struct PersistedRecords: Sendable {
+package struct PersistedLogContents: Sendable {
     package var segments: [PersistedSegment]
     package var checkpoint: Checkpoint?
     /// Whether the segments contain every acknowledged write, provided that none of them is

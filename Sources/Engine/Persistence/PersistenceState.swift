@@ -35,7 +35,8 @@ extension PersistenceState {
     /// Loads the segments and checkpoint of a previous boot. Must run before the node contacts any
     /// peer.
     mutating func restore(
-        _ persisted: PersistedRecords, _ store: inout RecordStore, _ horizons: inout HorizonTable,
+        _ persisted: PersistedLogContents, _ store: inout RecordStore,
+        _ horizons: inout HorizonTable,
         _ promises: inout PaxosPromises, _ context: inout NodeContext
     ) {
         var loaded = SegmentRestoreResult()

@@ -12,7 +12,7 @@ package enum SubscribersQuery: Hashable, Sendable {
 }
 
 /// Requests a peer's subscriber counts for a PUBSUB command.
-struct SubscribersMessage: DecodedMessage {
+struct SubscribersMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.subscribers
 
     var query: SubscribersQuery
@@ -56,7 +56,7 @@ struct SubscribersMessage: DecodedMessage {
 }
 
 /// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
-struct SubscribersReplyMessage: DecodedMessage, Equatable {
+struct SubscribersReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.subscribersReply
 
     var counts: [[UInt8]: Int]

@@ -70,8 +70,8 @@ extension PubSub {
     private mutating func publishKeyEvent(
         for key: [UInt8], _ event: String, _ context: inout NodeContext
     ) {
-        let database = Database.number(of: key)
-        guard let name = Database.name(of: key, in: database) else { return }
+        let database = DatabaseKeyPrefix.number(of: key)
+        guard let name = DatabaseKeyPrefix.name(of: key, in: database) else { return }
         let event = Array(event.utf8)
         let channel = Array("__keyspace@\(database)__:".utf8) + name
         if channel.count <= TransactionContext.maxChannelLength {

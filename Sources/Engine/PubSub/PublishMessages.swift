@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// Carries a Pub/Sub message to a peer for delivery to its subscribers.
-struct PublishMessage: DecodedMessage, Equatable {
+struct PublishMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.publish
 
     var channel: [UInt8]
@@ -36,7 +36,7 @@ struct PublishMessage: DecodedMessage, Equatable {
 }
 
 /// Reply to `PublishMessage` with the number of subscribers that received it.
-struct PublishReplyMessage: DecodedMessage, Equatable {
+struct PublishReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.publishReply
 
     var count: Int

@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// Requests one page of a partition's records for recovery. If the digests match at the first page,
 /// the peer sends no records.
-struct RecoveryPullMessage: DecodedMessage, Equatable {
+struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.pull
 
     var partition: Partition

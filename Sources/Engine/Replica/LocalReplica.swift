@@ -30,7 +30,7 @@ package struct LocalReplica: ~Copyable {
     /// Always nil. Works around very slow compilation; see `NodeContext.forceAddressOnly`.
     private let forceAddressOnly: (any Sendable)? = nil
 
-    init(store: consuming RecordStore, log: (any SegmentLog)?, timeouts: NodeTimeouts) {
+    init(store: consuming RecordStore, log: (any WriteAheadLogStorage)?, timeouts: NodeTimeouts) {
         self.store = store
         replyCache = ReplyCache(retention: timeouts.operation * 2 + .seconds(1))
         if let log { self.store.persist(with: log) }
@@ -349,7 +349,7 @@ extension LocalReplica {
 
     mutating func findIndexableSegments() { store.tickIndexing() }
 
-    mutating func attach(_ index: SearchIndex, to job: SegmentIndexingJob) -> Bool {
+    mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool {
         store.attach(index, to: job)
     }
 
@@ -370,7 +370,7 @@ extension LocalReplica {
     package var isPersistent: Bool { store.segmentLog != nil }
 
     /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
-    mutating func restore(_ persisted: PersistedRecords, _ context: inout NodeContext) {
+    mutating func restore(_ persisted: PersistedLogContents, _ context: inout NodeContext) {
         persistence.restore(persisted, &store, &horizons, &promises, &context)
         if !persisted.segments.isEmpty { partitions.waitForTime() }
     }

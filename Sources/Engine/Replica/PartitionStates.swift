@@ -6,7 +6,7 @@ import GrepvineDistCore
 struct PartitionStates {
     /// Nil until the node has a topology.
     private var recovery: RecoveryTracker?
-    private var missed = MissedWrites()
+    private var missed = MissedWriteTracker()
     /// Records were loaded from disk, and the node has not verified its wall clock yet.
     private(set) var waitsForTime = false
     /// Since when a majority of the other owners has been unreachable.

@@ -92,7 +92,7 @@ extension Node {
                 let page = read.reply(
                     mayReadDisk: replica.store.hasColdValues,
                     localChunk: {
-                        AtomicCommands.localChunk($0, of: key, &context, &replica)
+                        AtomicCommandCoordinator.localChunk($0, of: key, &context, &replica)
                     })
             {
                 return context.reply(.atomic(page, .zero), to: id)

@@ -13,7 +13,7 @@ struct WatermarkMessage: EmptyMessage {
 
 /// Carries the sender's watermark. Every write that the sender coordinated below this timestamp has
 /// reached all of its owners (rule T1).
-struct WatermarkReplyMessage: DecodedMessage, Equatable {
+struct WatermarkReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.watermarkReply
 
     var watermark: HybridTimestamp
@@ -39,7 +39,7 @@ struct WatermarkReplyMessage: DecodedMessage, Equatable {
 
 /// Starts a tombstone GC round. The receiver raises the partition's purge horizon to `limit` and
 /// replies with a digest of its records up to that timestamp (rule T2).
-struct HorizonProposeMessage: DecodedMessage, Equatable {
+struct HorizonProposeMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.horizonPropose
 
     var partition: Partition
@@ -73,7 +73,7 @@ struct HorizonProposeMessage: DecodedMessage, Equatable {
 
 /// Reply to `HorizonProposeMessage`: the digest of the sender's records up to the proposed purge
 /// timestamp, or nil if the sender cannot take part.
-struct HorizonAckMessage: DecodedMessage, Equatable {
+struct HorizonAckMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.horizonAck
 
     var digest: PartitionDigest?
@@ -108,7 +108,7 @@ struct HorizonAckMessage: DecodedMessage, Equatable {
 /// Completes a tombstone GC round: all participants hold the same records up to the proposed
 /// timestamp, so they may purge the tombstones below it (rule T4). Encoded like
 /// `HorizonProposeMessage`.
-struct HorizonStableMessage: DecodedMessage {
+struct HorizonStableMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.horizonStable
 
     var round: HorizonProposeMessage

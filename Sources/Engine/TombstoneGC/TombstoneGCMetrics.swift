@@ -21,7 +21,7 @@ package struct TombstoneGCMetrics: Sendable {
 }
 
 /// Metrics for tombstone GC.
-extension MetricsReport {
+extension PrometheusRenderer {
     static func tombstoneGC(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         let counters = node.metrics.tombstoneGC
         report.counter(

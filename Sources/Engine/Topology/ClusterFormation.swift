@@ -127,7 +127,7 @@ extension NodeContext {
 }
 
 extension Member {
-    fileprivate init(_ view: MemberView) {
+    fileprivate init(_ view: MemberSnapshot) {
         self.init(
             id: view.id, name: view.name, address: view.address,
             respPort: view.metadata.respPort, httpPort: view.metadata.httpPort,

@@ -11,7 +11,7 @@ struct TopologyPullMessage: EmptyMessage {
 }
 
 /// Carries the sender's topology.
-struct TopologyMessage: DecodedMessage {
+struct TopologyMessage: DecodablePeerMessage {
     static let kind = PeerMessageKind.topology
 
     var topology: Topology

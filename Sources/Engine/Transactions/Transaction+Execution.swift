@@ -10,7 +10,7 @@ extension Transaction {
             switch body {
             case .commands(let commands): commands.flatMap(Self.keys)
             case .command(let command): Self.keys(of: command)
-            case .script(_, let keys, _): keys.map { Key(Database.prefix(database) + $0) }
+            case .script(_, let keys, _): keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
             }
         // Keys of invalid length are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.

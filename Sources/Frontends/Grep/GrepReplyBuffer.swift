@@ -85,7 +85,7 @@ final class GrepReplyBuffer {
 
     /// Returns the key of a hit as the client names it, without the database's prefix.
     func name(of hit: DocumentHit) -> [UInt8] {
-        Database.name(of: hit.key.bytes, in: query.database ?? 0) ?? hit.key.bytes
+        DatabaseKeyPrefix.name(of: hit.key.bytes, in: query.database ?? 0) ?? hit.key.bytes
     }
 
     var matchingLines: Int { hits.reduce(0) { $0 + $1.matchingLines } }

@@ -58,7 +58,7 @@ struct HTTPProblem: Error, Equatable {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("type", "about:blank")
-            json.member("title", HTTPStatus.phrase(status))
+            json.member("title", HTTPReasonPhrase.phrase(status))
             json.member("status", status)
             json.member("code", code)
             json.member("detail", detail)

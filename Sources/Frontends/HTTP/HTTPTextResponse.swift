@@ -18,7 +18,8 @@ struct HTTPTextResponse {
 
     static func metrics(_ node: borrowing Node) -> HTTPTextResponse {
         HTTPTextResponse(
-            contentType: "text/plain; version=0.0.4; charset=utf-8", text: MetricsReport.text(node))
+            contentType: "text/plain; version=0.0.4; charset=utf-8",
+            text: PrometheusRenderer.text(node))
     }
 
     func append(to output: inout IOBuffer, _ request: HTTPRequest) {

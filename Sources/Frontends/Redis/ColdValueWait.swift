@@ -5,7 +5,7 @@ package import GrepvineStorage
 package struct ColdValueWait {
     private enum State {
         case none
-        case requested([ColdValue])
+        case requested([ColdValueLocation])
         /// The runtime is reading the values from disk.
         case loading
         /// The values were loaded into memory. If one is moved back to disk before its command
@@ -31,14 +31,14 @@ package struct ColdValueWait {
     }
 
     /// Starts waiting for `values`. Returns false if there are none.
-    mutating func begin(_ values: [ColdValue]) -> Bool {
+    mutating func begin(_ values: [ColdValueLocation]) -> Bool {
         guard !values.isEmpty else { return false }
         state = .requested(values)
         return true
     }
 
     /// Returns the values that the runtime must load, once per wait.
-    package mutating func takeValuesToLoad() -> [ColdValue]? {
+    package mutating func takeValuesToLoad() -> [ColdValueLocation]? {
         guard case .requested(let values) = state else { return nil }
         state = .loading
         return values

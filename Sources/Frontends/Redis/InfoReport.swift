@@ -6,7 +6,7 @@ import GrepvineStorage
 /// Builds the text replies of INFO, CLUSTER INFO and CLUSTER NODES.
 enum InfoReport {
     /// Returns the requested INFO sections, or the default sections if none is named.
-    static func info(_ node: borrowing Node, _ commandStats: CommandStats, sections: [String])
+    static func info(_ node: borrowing Node, _ commandStats: CommandDiagnostics, sections: [String])
         -> String
     {
         let all = [
@@ -130,7 +130,8 @@ enum InfoReport {
         ]
     }
 
-    private static func stats(_ node: borrowing Node, _ commandStats: CommandStats) -> String {
+    private static func stats(_ node: borrowing Node, _ commandStats: CommandDiagnostics) -> String
+    {
         let metrics = node.context.metrics
         let counters = counters(node)
         func count(_ name: String) -> String {
@@ -168,7 +169,7 @@ enum InfoReport {
 
     /// Builds the commandstats section. `usec` is the time that clients waited for replicas, not
     /// CPU time.
-    private static func commands(_ commandStats: CommandStats) -> String {
+    private static func commands(_ commandStats: CommandDiagnostics) -> String {
         var text = ""
         for (spec, usage) in zip(RESPCommandSpec.table, commandStats.usage) where usage.calls > 0 {
             let mean = Double(usage.totalMicroseconds * 100 / usage.calls) / 100

@@ -15,7 +15,7 @@ struct KeyFilter {
     /// Returns the name to report for a stored key, or nil if the key is in another database or
     /// does not match the pattern.
     func name(of key: [UInt8]) -> [UInt8]? {
-        let unprefixed = database.map { Database.name(of: key, in: $0) } ?? key
+        let unprefixed = database.map { DatabaseKeyPrefix.name(of: key, in: $0) } ?? key
         guard let unprefixed else { return nil }
         if let pattern, !RedisGlob.matches(pattern[...], unprefixed[...]) { return nil }
         return isForScript ? key : unprefixed

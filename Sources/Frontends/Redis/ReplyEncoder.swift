@@ -35,7 +35,7 @@ struct ReplyEncoder {
         case .response(.atomic(.null, _)) where part.format.isNullableArray:
             output.appendNullArray(part.version)
         case .response(.atomic(let reply, _)):
-            append(Database.translated(reply, from: database), part.version, to: &output)
+            append(DatabaseKeyPrefix.translated(reply, from: database), part.version, to: &output)
         case .response(.explanation(let explanation)):
             append(explanation, part.version, to: &output)
         case .response(.hits):

@@ -36,7 +36,7 @@ struct RequeuedCommands {
             return false
         }
         var command = IOBuffer(capacity: arguments.reduce(64) { $0 + $1.count + 32 })
-        command.appendCommand(Database.translated(copied, at: positions, to: database))
+        command.appendCommand(DatabaseKeyPrefix.translated(copied, at: positions, to: database))
         (commands, prefixed) = (command.bytes, 1)
         return true
     }

@@ -48,8 +48,8 @@ package struct EncryptedDatagramLayout: Hashable, Sendable {
     /// and allocates only the cluster name.
     package init?(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes)
-        guard reader.readUInt32() == GossipEnvelope.magic,
-            reader.readUInt8() == GossipEnvelope.Format.encrypted.rawValue,
+        guard reader.readUInt32() == GossipDatagramFraming.magic,
+            reader.readUInt8() == GossipDatagramFraming.Format.encrypted.rawValue,
             let cluster = reader.readText(limit: GossipLimit.maxClusterNameLength)
         else { return nil }
         keyStart = bytes.count - reader.remaining

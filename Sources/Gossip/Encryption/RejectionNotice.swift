@@ -26,8 +26,8 @@ package struct RejectionNotice: Hashable, Sendable {
 
     package var encoded: [UInt8] {
         var writer = ByteWriter(capacity: 80)
-        writer.write(GossipEnvelope.magic)
-        writer.write(GossipEnvelope.Format.notice.rawValue)
+        writer.write(GossipDatagramFraming.magic)
+        writer.write(GossipDatagramFraming.Format.notice.rawValue)
         writer.write(text: cluster)
         writer.write(reason.rawValue)
         writer.write(DatagramChecksum.checksum(writer.bytes[...]))
@@ -35,12 +35,12 @@ package struct RejectionNotice: Hashable, Sendable {
     }
 
     package init?(_ bytes: ArraySlice<UInt8>) {
-        let content = bytes.dropLast(GossipEnvelope.checksumSize)
-        var trailer = ByteReader(bytes.suffix(GossipEnvelope.checksumSize))
+        let content = bytes.dropLast(GossipDatagramFraming.checksumSize)
+        var trailer = ByteReader(bytes.suffix(GossipDatagramFraming.checksumSize))
         var reader = ByteReader(content)
         guard trailer.readUInt32() == DatagramChecksum.checksum(content),
-            reader.readUInt32() == GossipEnvelope.magic,
-            reader.readUInt8() == GossipEnvelope.Format.notice.rawValue,
+            reader.readUInt32() == GossipDatagramFraming.magic,
+            reader.readUInt8() == GossipDatagramFraming.Format.notice.rawValue,
             let cluster = reader.readText(limit: GossipLimit.maxClusterNameLength),
             let reason = reader.readUInt8().flatMap(Reason.init(rawValue:))
         else { return nil }

@@ -37,9 +37,9 @@ package struct MemberEvent: Hashable, Sendable {
     }
 
     package var kind: Kind
-    package var member: MemberView
+    package var member: MemberSnapshot
 
-    package init(kind: Kind, member: MemberView) {
+    package init(kind: Kind, member: MemberSnapshot) {
         self.kind = kind
         self.member = member
     }
@@ -60,7 +60,7 @@ package enum GossipRejection: Hashable, Sendable {
 }
 
 /// A read-only snapshot of one member as this node sees it.
-package struct MemberView: Hashable, Sendable {
+package struct MemberSnapshot: Hashable, Sendable {
     package var id: NodeID
     package var name: String
     /// The member's advertised address, for RPC over TCP and gossip over UDP.

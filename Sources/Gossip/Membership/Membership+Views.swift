@@ -2,9 +2,9 @@ package import GrepvineDistCore
 
 extension Membership {
     /// All known members in ascending id order, including this node and dead or departed members.
-    package var members: [MemberView] { table.peers.map(view) }
+    package var members: [MemberSnapshot] { table.peers.map(view) }
 
-    package func member(_ id: NodeID) -> MemberView? { table[id].map(view) }
+    package func member(_ id: NodeID) -> MemberSnapshot? { table[id].map(view) }
 
     package var identity: MemberIdentity {
         MemberIdentity(id: id, bootEpoch: localMember.state.bootEpoch)
@@ -60,8 +60,8 @@ extension Membership {
         }
     }
 
-    func view(_ peer: MemberRecord) -> MemberView {
-        MemberView(
+    func view(_ peer: MemberRecord) -> MemberSnapshot {
+        MemberSnapshot(
             id: peer.id, name: peer.name, address: peer.address,
             bootEpoch: peer.state.bootEpoch, incarnation: peer.state.incarnation,
             liveness: peer.liveness, since: peer.since, metadata: peer.versionedMetadata.metadata,

@@ -17,7 +17,7 @@ package struct Membership: Sendable {
     /// When `wake` must next be called; `distantFuture` before `start`.
     package internal(set) var nextWake = Instant.distantFuture
 
-    let envelope: GossipEnvelope
+    let envelope: GossipDatagramFraming
     var random: SeededGenerator
     var table = MemberTable()
     var dissemination = DisseminationQueue()
@@ -83,7 +83,7 @@ package struct Membership: Sendable {
         id = identity.id
         firstBootEpoch = identity.bootEpoch
         self.configuration = configuration
-        envelope = GossipEnvelope(cluster: cluster, isEncrypted: isEncrypted)
+        envelope = GossipDatagramFraming(cluster: cluster, isEncrypted: isEncrypted)
         health = LocalHealth(limit: configuration.maxLocalHealthMultiplier)
         random = SeededGenerator(seed: seed)
         self.seeds = SeedList(

@@ -14,7 +14,7 @@ package struct DocumentSelector: Sendable {
 
     package init(_ query: GrepQuery) throws(PatternError) {
         prefix = query.keyPrefix
-        databasePrefixLength = Database.prefix(query.database ?? 0).count
+        databasePrefixLength = DatabaseKeyPrefix.prefix(query.database ?? 0).count
         excludesOtherDatabases = query.database == 0
         globs = try KeyGlobs(query.filter.globs)
         contentType = query.filter.contentType
@@ -33,7 +33,7 @@ package struct DocumentSelector: Sendable {
         if let notBefore, written < notBefore { return false }
         if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }
         if excludesOtherDatabases, unsafe key.first == UInt8(ascii: "@"),
-            unsafe Database.number(of: Array(key)) > 0
+            unsafe DatabaseKeyPrefix.number(of: Array(key)) > 0
         {
             return false
         }

@@ -166,7 +166,7 @@ private struct TrigramDictionaryWriter {
     }
 
     mutating func append(_ trigram: Trigram, _ numbers: UnsafeBufferPointer<UInt32>) {
-        if trigramCount % SegmentIndex.trigramsPerPage == 0 {
+        if trigramCount % TrigramIndexView.trigramsPerPage == 0 {
             pageTable.append(littleEndian: trigram.bits)
             pageTable.append(littleEndian: UInt32(entries.count))
             pageTable.append(littleEndian: UInt32(postings.count))

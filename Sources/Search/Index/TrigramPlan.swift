@@ -48,7 +48,7 @@ package struct TrigramPlan: Sendable {
 
     /// Returns the blocks of a segment that may contain a match, or nil if the entire segment
     /// should be scanned.
-    package func candidates(in index: SegmentIndex) -> BlockSet? {
+    package func candidates(in index: TrigramIndexView) -> BlockSet? {
         guard !isFullScan else { return nil }
         var found = BlockSet(blockCount: index.blockCount, all: true)
         for (number, clause) in clauses.enumerated() {
@@ -62,7 +62,7 @@ package struct TrigramPlan: Sendable {
     }
 
     private static func blocks(
-        of clause: [Alternative], in index: SegmentIndex
+        of clause: [Alternative], in index: TrigramIndexView
     ) -> BlockSet? {
         var union = BlockSet(blockCount: index.blockCount)
         for alternative in clause {
@@ -72,7 +72,8 @@ package struct TrigramPlan: Sendable {
         return union
     }
 
-    private static func blocks(of alternative: Alternative, in index: SegmentIndex) -> BlockSet? {
+    private static func blocks(of alternative: Alternative, in index: TrigramIndexView) -> BlockSet?
+    {
         var found: BlockSet?
         for trigram in alternative.trigrams {
             var blocks = BlockSet(blockCount: index.blockCount)

@@ -1,4 +1,4 @@
-/// Looks up the scalars of a Unicode script, such as Greek or Han, in `ScriptTable`.
+/// Looks up the scalars of a Unicode script, such as Greek or Han, in `UnicodeScriptTable`.
 enum UnicodeScripts {
     /// Returns the script with the given long or short name, in lower case without underscores, or
     /// nil if there is none.
@@ -6,7 +6,7 @@ enum UnicodeScripts {
 
     private static let sets: [String: ScalarSet] = {
         var sets: [String: ScalarSet] = [:]
-        for entry in ScriptTable.text.split(separator: " ") {
+        for entry in UnicodeScriptTable.text.split(separator: " ") {
             let parts = entry.split(separator: ":")
             let set = ScalarSet(ranges(in: parts[2]))
             sets[String(parts[0])] = set

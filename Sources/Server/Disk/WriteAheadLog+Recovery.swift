@@ -20,7 +20,7 @@ extension WriteAheadLog {
     ///   - log: Receives errors and, during a long recovery, progress events.
     func read(
         memory: Int?, _ log: (LogEvent) -> Void
-    ) throws(DataDirectoryError) -> PersistedRecords? {
+    ) throws(DataDirectoryError) -> PersistedLogContents? {
         var serials = try DurableFile.names(in: directory).compactMap(SegmentFileFormat.serial)
         guard !serials.isEmpty else { return nil }
         let checkpoint = try readCheckpoint(log)
@@ -92,7 +92,7 @@ extension WriteAheadLog {
                     ]))
         }
         let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
-        return PersistedRecords(
+        return PersistedLogContents(
             segments: segments, checkpoint: checkpoint,
             isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated)
     }

@@ -14,7 +14,7 @@ import GrepvineTransport
 /// node's thread writes appended records before it sends anything that depends on them.
 /// `DiskThread` does the fsyncs, except that with the `always` policy the node's thread may sync
 /// directly.
-final class WriteAheadLog: SegmentLog, @unchecked Sendable {
+final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     // Sendable: after startup only the node's thread uses this object.
     let directory: String
     let policy: FsyncPolicy

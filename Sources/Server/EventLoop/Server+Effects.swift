@@ -32,7 +32,7 @@ extension Server {
         var rounds = 0
         while !node.context.isDrained, rounds < 16 {
             rounds += 1
-            var effects: [Effect] = []
+            var effects: [NodeEffect] = []
             swap(&effects, &node.context.effects)
             for effect in effects { perform(effect) }
             deliverFastPathReplies()
@@ -56,7 +56,7 @@ extension Server {
         fastPathReplies.removeAll()
     }
 
-    private func perform(_ effect: Effect) {
+    private func perform(_ effect: NodeEffect) {
         switch effect {
         case .reply(let response, let id): reply(response, id)
         case .keys(let page, let id):

@@ -27,7 +27,7 @@ extension Server {
 
     func sendDatagram(_ bytes: [UInt8], to address: Address) {
         var bytes = bytes
-        if GossipEnvelope.format(of: bytes[...]) == .encrypted {
+        if GossipDatagramFraming.format(of: bytes[...]) == .encrypted {
             guard let vault else {
                 preconditionFailure("cannot encrypt a datagram without a gossip key")
             }
@@ -64,7 +64,7 @@ extension Server {
         }
     }
 
-    func logKeyring(_ ring: Keyring, isFromFile: Bool) {
+    func logKeyring(_ ring: KeyringMetadata, isFromFile: Bool) {
         let given = configuration.gossipKeys.map(\.id)
         logEvent(
             LogEvent(
@@ -116,11 +116,12 @@ extension Server {
         -> KeyringMaterial
     {
         guard let first = keys.first,
-            let ring = Keyring(number: 0, keys: keys.map(\.id), primary: first.id),
+            let ring = KeyringMetadata(number: 0, keys: keys.map(\.id), primary: first.id),
             let content = KeyringMaterial(ring, keys)
         else {
             throw DataDirectoryError(
-                description: "gossip encryption requires 1 to \(Keyring.capacity) distinct keys,"
+                description:
+                    "gossip encryption requires 1 to \(KeyringMetadata.capacity) distinct keys,"
                     + " but \(keys.count) were given")
         }
         return content

@@ -56,7 +56,7 @@ extension Server {
 extension Server {
     /// Asks a worker thread to page in values that were spilled to disk, and resumes the session
     /// when they are in memory.
-    func read(_ values: [ColdValue], for session: ServerSession) {
+    func read(_ values: [ColdValueLocation], for session: ServerSession) {
         node.context.metrics.coldReads += UInt64(values.count)
         let job = ColdReadThread.Job(session: session.id, values: values)
         if coldReadThread?.post(job) != true { resumeAfterColdRead(session) }

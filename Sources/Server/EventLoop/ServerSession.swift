@@ -107,7 +107,7 @@ final class ServerSession {
 
     /// Returns the values that must be loaded from disk before the client's next commands can run.
     /// A repeated call does not return the same values again.
-    func takeAwaitedValues() -> [ColdValue]? {
+    func takeAwaitedValues() -> [ColdValueLocation]? {
         if let resp { return resp.coldValueWait.takeValuesToLoad() }
         return rpc?.coldValueWait.takeValuesToLoad()
     }

@@ -9,7 +9,7 @@ final class ColdReadThread: @unchecked Sendable {
     struct Job: Sendable {
         /// ID of the waiting session.
         let session: UInt64
-        let values: [ColdValue]
+        let values: [ColdValueLocation]
     }
 
     private let jobs: Mailbox<Job>

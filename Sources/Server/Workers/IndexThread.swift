@@ -7,7 +7,7 @@ import GrepvineTransport
 /// communicates with the node's thread through two bounded queues.
 final class IndexThread: @unchecked Sendable {
     // Sendable: all state is immutable except `worker`, which only the node's thread uses.
-    private let tasks: Mailbox<IndexTask>
+    private let tasks: Mailbox<TrigramIndexTask>
     private let reports: Mailbox<IndexBuildResult>
     private let directory: String?
     private var worker: WorkerThread?
@@ -28,7 +28,7 @@ final class IndexThread: @unchecked Sendable {
     func start(name: String) { worker = WorkerThread("\(name)-index") { self.run() } }
 
     /// Queues a task. Returns false if the queue is full.
-    func index(_ task: IndexTask) -> Bool { tasks.post(task) }
+    func index(_ task: TrigramIndexTask) -> Bool { tasks.post(task) }
 
     /// Cancels the index build in progress and joins the thread.
     func stop() {

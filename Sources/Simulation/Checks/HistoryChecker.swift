@@ -111,7 +111,7 @@ package struct HistoryChecker {
     private var failedWrites: Set<Int> = []
     /// Each key's history for the linearizability check. The entry is nil for a key that is
     /// excluded because it has had an expiry or a write at ONE.
-    private var registers: [Key: RegisterHistory?] = [:]
+    private var registers: [Key: LinearizabilityChecker?] = [:]
     /// Logical time, advanced by every invocation and completion.
     private var eventIndex = 0
     /// Number of crashes of each machine.
@@ -361,7 +361,7 @@ extension HistoryChecker {
         _ operation: Operation, _ number: Int, after earlier: Int?
     ) {
         eventIndex += 2
-        let effect: RegisterHistory.Effect?
+        let effect: LinearizabilityChecker.Effect?
         switch operation.kind {
         case .get: effect = nil
         case .set(_, nil), .exchange: effect = .write(number)
@@ -376,7 +376,7 @@ extension HistoryChecker {
             if effect != nil { registers[operation.key] = .some(nil) }
             return
         }
-        registers[operation.key, default: RegisterHistory()]?
+        registers[operation.key, default: LinearizabilityChecker()]?
             .begin(number, effect, at: eventIndex, after: earlier)
     }
 

@@ -72,7 +72,7 @@ extension Simulator {
         if node.members().count != machines.count { return "sees \(node.members().count) members" }
         let tombstones = node.store.statistics.tombstones
         if tombstones > 0 { return "holds \(tombstones) tombstones" }
-        if node.pendingWork != PendingWork() { return "has pending \(node.pendingWork)" }
+        if node.pendingWork != PendingWorkCounts() { return "has pending \(node.pendingWork)" }
         let full = node.peers.all.filter { !$0.outbox.isEmpty }
         return full.isEmpty ? nil : "has unsent frames for \(full[0].name)"
     }

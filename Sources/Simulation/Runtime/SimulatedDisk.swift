@@ -4,7 +4,7 @@ import GrepvineStorage
 
 /// A simulated disk with a node's write-ahead log and checkpoint. Written data survives a process
 /// crash, but only synced data is sure to survive a power failure.
-final class SimulatedDisk: SegmentLog, @unchecked Sendable {
+final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     // Sendable: a simulation is single-threaded.
     /// The contents of one log file and the length of its synced prefix.
     private struct File {
@@ -90,7 +90,7 @@ final class SimulatedDisk: SegmentLog, @unchecked Sendable {
     }
 
     /// Returns the persisted state that a restarting node loads.
-    func read() -> PersistedRecords? {
+    func read() -> PersistedLogContents? {
         guard let checkpoint else { return nil }
         files = files.filter { !checkpoint.isObsolete($0.key) && !$0.value.bytes.isEmpty }
         let segments = files.sorted { $0.key < $1.key }.map { serial, file in
@@ -100,7 +100,7 @@ final class SimulatedDisk: SegmentLog, @unchecked Sendable {
             segment.buffer.copyBytes(from: file.bytes)
             return PersistedSegment(serial: serial, segment: segment)
         }
-        return PersistedRecords(
+        return PersistedLogContents(
             segments: segments, checkpoint: checkpoint,
             isIntact: checkpoint.isIntact(currentBootID: machineBootID))
     }

@@ -131,7 +131,7 @@ enum SimulatedEvent {
     case closedAtCaller(SimulatedConnection)
     case closedAtCallee(SimulatedConnection)
     case search(machine: Int, boot: Int)
-    case index(machine: Int, boot: Int, IndexTask)
+    case index(machine: Int, boot: Int, TrigramIndexTask)
     /// A client's request reaches a node.
     case request(machine: Int, operation: Int)
     case clientDisconnect(machine: Int, boot: Int, session: UInt64)

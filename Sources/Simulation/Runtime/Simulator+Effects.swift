@@ -23,7 +23,7 @@ extension Simulator {
             }
         }
         while !process.node.effects.isEmpty {
-            var effects: [Effect] = []
+            var effects: [NodeEffect] = []
             swap(&effects, &process.node.effects)
             for effect in effects { perform(effect, of: machine, process) }
         }
@@ -35,7 +35,7 @@ extension Simulator {
     }
 
     private func perform(
-        _ effect: Effect, of machine: SimulatedMachine, _ process: SimulatedProcess
+        _ effect: NodeEffect, of machine: SimulatedMachine, _ process: SimulatedProcess
     ) {
         switch effect {
         case .reply(let response, let id): reply(response, to: id, from: machine)
@@ -90,7 +90,7 @@ extension Simulator {
     }
 
     /// Runs an index task and delivers its result to the node.
-    func index(_ index: Int, boot: Int, _ task: IndexTask) {
+    func index(_ index: Int, boot: Int, _ task: TrigramIndexTask) {
         guard boot == machines[index].boot, machines[index].process != nil else { return }
         let report = task.run(in: indexWorkspace)
         drive(index) { $0.handle(.indexed(report), at: $1) }

@@ -29,7 +29,7 @@ extension Simulator {
         var random = SeededGenerator(
             seed: plan.seed ^ UInt64(machine.index) << 32 ^ UInt64(machine.boot))
         guard let key = SecretKey(Array(repeating: UInt8(7), count: SecretKey.size)),
-            let ring = Keyring(number: 0, keys: [key.id], primary: key.id),
+            let ring = KeyringMetadata(number: 0, keys: [key.id], primary: key.id),
             let content = KeyringMaterial(ring, [key])
         else {
             preconditionFailure("cannot create a keyring from a key of \(SecretKey.size) bytes")

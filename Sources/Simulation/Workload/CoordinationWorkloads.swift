@@ -3,22 +3,22 @@ import GrepvineDistCore
 
 /// State of the workloads on the `ledger:` keys: list-append transactions, a job queue and a lease.
 struct CoordinationWorkloads {
-    static let lists = (0..<ListAppendHistory.listCount).map { Key(Array("ledger:\($0)".utf8)) }
+    static let lists = (0..<ListAppendChecker.listCount).map { Key(Array("ledger:\($0)".utf8)) }
     static let lease: Key = "ledger:lease"
     static let queue: Key = "ledger:queue"
     static let lifetime = Duration.seconds(2)
 
-    var history = ListAppendHistory()
-    var jobs = QueueHistory()
+    var history = ListAppendChecker()
+    var jobs = QueueChecker()
     /// Whether the final read of the queue has completed.
     var hasReadFinalQueue = false
-    var leases: LeaseHistory
-    /// The lease that each client holds: its number in the `LeaseHistory` and the value needed to
+    var leases: LeaseChecker
+    /// The lease that each client holds: its number in the `LeaseChecker` and the value needed to
     /// release it.
     var held: [Int: (number: Int, value: [UInt8])] = [:]
 
     init(skew: Duration) {
-        leases = LeaseHistory(
+        leases = LeaseChecker(
             lifetime: Self.lifetime.wholeNanoseconds, skew: skew.wholeNanoseconds)
     }
 
@@ -37,8 +37,8 @@ extension Simulator {
     }
 
     private func transfer(of client: Int, at machine: SimulatedMachine) {
-        let skipped = Int.random(in: 0..<ListAppendHistory.listCount, using: &random)
-        let lists = (0..<ListAppendHistory.listCount).filter { $0 != skipped }
+        let skipped = Int.random(in: 0..<ListAppendChecker.listCount, using: &random)
+        let lists = (0..<ListAppendChecker.listCount).filter { $0 != skipped }
         let number = ledger.history.beginTransfer(to: lists)
         let entry = Array("\(number)".utf8)
         let commands = lists.map {

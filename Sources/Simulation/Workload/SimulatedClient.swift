@@ -18,7 +18,7 @@ struct ClientCall {
         /// A single-key operation, with its call number in the `HistoryChecker`.
         case key(Int)
         case grep(Grep)
-        /// A list-append transaction, with its number in the `ListAppendHistory`.
+        /// A list-append transaction, with its number in the `ListAppendChecker`.
         case transfer(Int)
         case readLists(Int)
         /// A request to acquire the lease by storing `value`. `above` is the highest fencing token

@@ -2,7 +2,7 @@ import CLinux
 package import GrepvineDistCore
 
 /// The state of log compaction, which copies the live records out of one sealed segment at a time.
-struct Compactor {
+struct CompactionState {
     /// The number of the segment being compacted; 0 for none. `position` is the scan offset within
     /// it.
     var victim = 0
@@ -119,8 +119,9 @@ extension RecordStore {
             compactor.debt = 0
             return
         }
-        compactor.debt += size * (isNearLimit ? Compactor.urgentScanRatio : Compactor.scanRatio)
-        guard compactor.debt >= Compactor.batchBytes else { return }
+        compactor.debt +=
+            size * (isNearLimit ? CompactionState.urgentScanRatio : CompactionState.scanRatio)
+        guard compactor.debt >= CompactionState.batchBytes else { return }
         let debt = compactor.debt
         compactor.debt = 0
         compact(debt, allowance: deadAllowance)
@@ -129,7 +130,8 @@ extension RecordStore {
     /// Compacts aggressively after a write was rejected for lack of memory, so that the next one
     /// may succeed.
     mutating func compactUnderPressure(for size: Int) {
-        compact(max(16 * Compactor.batchBytes, 4 * size), allowance: segments.sealedBytes / 16)
+        compact(
+            max(16 * CompactionState.batchBytes, 4 * size), allowance: segments.sealedBytes / 16)
     }
 
     @discardableResult
@@ -152,12 +154,12 @@ extension RecordStore {
     func group(in number: Int, from start: Int) -> LiveRecordBatch {
         let tail = segments.states[number].tail
         var group = LiveRecordBatch(start: start)
-        while group.end < tail, group.end - start < Compactor.groupBytes,
+        while group.end < tail, group.end - start < CompactionState.groupBytes,
             group.count < LiveRecordBatch.capacity
         {
             let from = RecordAddress(segment: number, offset: group.end)
             let record = segments.bases.record(from)
-            grepvine_prefetch(record.start + Compactor.prefetchDistance)
+            grepvine_prefetch(record.start + CompactionState.prefetchDistance)
             if !segments.states[number].dead.contains(group.end) {
                 let hash = index.hash(of: record)
                 index.prefetchDirectory(hash)

@@ -30,8 +30,9 @@ extension RecordStore {
             return
         }
         let isUrgent = isAbove(evictionThresholds.hard, with: size)
-        evictor.debt += size * (isUrgent ? Evictor.urgentScanRatio : Evictor.scanRatio)
-        guard evictor.debt >= Evictor.batchBytes else { return }
+        evictor.debt +=
+            size * (isUrgent ? EvictionScanState.urgentScanRatio : EvictionScanState.scanRatio)
+        guard evictor.debt >= EvictionScanState.batchBytes else { return }
         let debt = evictor.debt
         evictor.debt = 0
         evict(debt, for: size)

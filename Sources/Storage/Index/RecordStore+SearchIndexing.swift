@@ -1,5 +1,5 @@
 /// Per-segment activity counters that decide when to build the segment's search index.
-struct IndexingState {
+struct SegmentIndexingActivity {
     /// The segment's append offset at the previous call of `tickIndexing`. `idleTicks` counts the
     /// calls since it last moved.
     var lastTail = 0
@@ -62,7 +62,8 @@ extension RecordStore {
 
     /// Attaches a finished index to its segment. Returns false if the segment was freed or the
     /// index does not fit into memory.
-    package mutating func attach(_ index: SearchIndex, to job: SegmentIndexingJob) -> Bool {
+    package mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool
+    {
         let state =
             segments.states.indices.contains(job.number)
             ? segments.states[job.number] : SegmentState()

@@ -9,14 +9,14 @@ package struct SegmentSnapshot: Sendable {
     private let dead: DeadRecordBitmap
     /// The segment's search index, if any. It covers a prefix of the segment that may end before
     /// the tail.
-    package let index: SearchIndex?
+    package let index: SerializedSearchIndex?
     /// The segment's serial number, unique within the store.
     package let serial: UInt64
     /// Whether the segment is read from disk, where it may have been corrupted.
     package let isCold: Bool
 
     init(
-        segment: MemorySegment, tail: Int, dead: DeadRecordBitmap, index: SearchIndex?,
+        segment: MemorySegment, tail: Int, dead: DeadRecordBitmap, index: SerializedSearchIndex?,
         serial: UInt64, isCold: Bool
     ) {
         self.segment = segment

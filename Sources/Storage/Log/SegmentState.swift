@@ -24,7 +24,7 @@ struct SegmentState {
     var tail = 0
     /// The total size of the records that the index no longer points at.
     var deadBytes = 0
-    /// Whether some bytes have not been passed to the write-ahead log (`SegmentLog`) yet.
+    /// Whether some bytes have not been passed to the write-ahead log (`WriteAheadLogStorage`) yet.
     var hasUnpersistedBytes = false
     var isOpen = false
     var queue = SegmentCategory.new
@@ -36,8 +36,8 @@ struct SegmentState {
     var serial: UInt64 = 0
     /// The index that lets searches skip most of the segment. It covers the records below the tail
     /// at build time.
-    var searchIndex: SearchIndex?
-    var indexing = IndexingState()
+    var searchIndex: SerializedSearchIndex?
+    var indexing = SegmentIndexingActivity()
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
     /// copy-on-write.
     var dead = DeadRecordBitmap()

@@ -37,7 +37,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private(set) var searchIndexBytes = 0
     private var lastSerial: UInt64 = 0
     /// The write-ahead log; nil if the store is not persistent.
-    private(set) var segmentLog: (any SegmentLog)?
+    private(set) var segmentLog: (any WriteAheadLogStorage)?
     private var isPersistent = false
     private var unpersisted = UnpersistedRanges()
     /// The serial numbers of freed segments that may be deleted from the log.
@@ -178,12 +178,12 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     }
 
     /// Modifies a segment's search indexing state.
-    mutating func update(_ number: Int, _ change: (inout IndexingState) -> Void) {
+    mutating func update(_ number: Int, _ change: (inout SegmentIndexingActivity) -> Void) {
         change(&states[number].indexing)
     }
 
     /// Sets a segment's search index, replacing any previous one.
-    mutating func attach(_ index: SearchIndex, to number: Int) {
+    mutating func attach(_ index: SerializedSearchIndex, to number: Int) {
         searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
         states[number].searchIndex = index
     }
@@ -343,9 +343,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     }
 }
 
-/// Persistence of segments in the write-ahead log (`SegmentLog`).
+/// Persistence of segments in the write-ahead log (`WriteAheadLogStorage`).
 extension SegmentTable {
-    mutating func persist(with segmentLog: any SegmentLog) {
+    mutating func persist(with segmentLog: any WriteAheadLogStorage) {
         self.segmentLog = segmentLog
         isPersistent = true
     }

@@ -82,11 +82,11 @@ extension RecordStore {
         guard compactor.position >= compactor.readUpTo else { return true }
         let state = segments.states[compactor.victim]
         guard let segment = state.segment else { return true }
-        let end = min(state.tail, compactor.position + Compactor.readaheadBytes)
-        let next = ColdValue(segment: segment, range: compactor.position..<end)
+        let end = min(state.tail, compactor.position + CompactionState.readaheadBytes)
+        let next = ColdValueLocation(segment: segment, range: compactor.position..<end)
         guard next.isResident else {
-            let further = min(state.tail, compactor.position + 16 * Compactor.readaheadBytes)
-            ColdValue(segment: segment, range: compactor.position..<further).fetch()
+            let further = min(state.tail, compactor.position + 16 * CompactionState.readaheadBytes)
+            ColdValueLocation(segment: segment, range: compactor.position..<further).fetch()
             return false
         }
         compactor.readUpTo = end

@@ -47,19 +47,19 @@ package struct KeyringChangePayload: Hashable, Sendable {
         default: return nil
         }
         change = KeyringChange(
-            operation, expectedVersion: Keyring.Version(number: number, tag: tag),
+            operation, expectedVersion: KeyringMetadata.Version(number: number, tag: tag),
             isForced: force == 1)
     }
 }
 
 /// A keyring together with its secret keys, as exchanged between nodes and persisted on disk.
 package struct KeyringMaterial: Hashable, Sendable {
-    package let ring: Keyring
+    package let ring: KeyringMetadata
     /// The secret keys, in the order of `ring.keys`.
     package let keys: [SecretKey]
 
     /// Returns nil unless the IDs of `keys` equal `ring.keys`, in order.
-    package init?(_ ring: Keyring, _ keys: [SecretKey]) {
+    package init?(_ ring: KeyringMetadata, _ keys: [SecretKey]) {
         guard ring.keys == keys.map(\.id) else { return nil }
         self.ring = ring
         self.keys = keys
@@ -76,7 +76,7 @@ package struct KeyringMaterial: Hashable, Sendable {
     package init?(_ content: ArraySlice<UInt8>) {
         var reader = ByteReader(content)
         guard let number = reader.readUInt64(), let primary = reader.readUInt32(),
-            reader.remaining <= Keyring.capacity * SecretKey.size
+            reader.remaining <= KeyringMetadata.capacity * SecretKey.size
         else { return nil }
         var keys: [SecretKey] = []
         while reader.remaining > 0 {
@@ -86,7 +86,8 @@ package struct KeyringMaterial: Hashable, Sendable {
             keys.append(key)
         }
         let keyID = KeyID(rawValue: primary)
-        guard let ring = Keyring(number: number, keys: keys.map(\.id), primary: keyID) else {
+        guard let ring = KeyringMetadata(number: number, keys: keys.map(\.id), primary: keyID)
+        else {
             return nil
         }
         self.init(ring, keys)

@@ -32,7 +32,7 @@ extension IOBuffer {
         append("HTTP/1.1 ")
         append(decimal: Int64(status))
         append(UInt8(ascii: " "))
-        append(text: HTTPStatus.phrase(status))
+        append(text: HTTPReasonPhrase.phrase(status))
         append("\r\n")
         for header in headers {
             appendHeaderText(header.name)

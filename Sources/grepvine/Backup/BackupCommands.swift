@@ -21,7 +21,7 @@ extension Command {
         var writer = try withCommandError { () throws(DataDirectoryError) in
             try BackupWriter(directory)
         }
-        var progress = LoadProgress(
+        var progress = TransferProgress(
             "keys", isTerminal: console.errors.isTerminal,
             start: CurrentProcess.monotonicNanoseconds)
         var unreadable: [(key: Key, failure: Failure)] = []

@@ -50,7 +50,7 @@ private struct RestoreRun {
     private let manifest: BackupManifest
     private let level: Consistency?
     private let cluster: ClientFactory
-    private var progress: LoadProgress
+    private var progress: TransferProgress
     private var failedWrites: (count: Int, first: String?) = (0, nil)
     private var expired = 0
 
@@ -59,7 +59,7 @@ private struct RestoreRun {
         self.manifest = manifest
         level = invocation.values.consistency("consistency")
         cluster = invocation.cluster
-        progress = LoadProgress(
+        progress = TransferProgress(
             "keys", total: manifest.keys, totalBytes: manifest.bytes,
             isTerminal: console.errors.isTerminal, start: CurrentProcess.monotonicNanoseconds)
     }

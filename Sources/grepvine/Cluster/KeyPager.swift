@@ -19,7 +19,7 @@ struct KeyPager {
         query.keyPrefix = values.rawValue("prefix")?.bytes ?? []
         query.filter.globs = values.texts("glob")
         query.limit = Self.pageSize
-        try GrepRequest.check(query.filter)
+        try GrepCommandOptions.check(query.filter)
     }
 
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted

@@ -36,7 +36,7 @@ extension Command {
         summary: "Install a gossip key on all nodes, for decryption.",
         details: [rotationHelp, authorizationHelp]
     ) { invocation in
-        let key = try GossipKeys.key(invocation.arguments[0], invocation.console)
+        let key = try GossipKeyLoader.key(invocation.arguments[0], invocation.console)
         return try await invocation.change(.add(key.id), adding: key)
     }
 
@@ -50,7 +50,7 @@ extension Command {
         ]
     ) { invocation in
         try await invocation.change(
-            .use(try GossipKeys.keyID(invocation.arguments[0], invocation.console)))
+            .use(try GossipKeyLoader.keyID(invocation.arguments[0], invocation.console)))
     }
 
     static let keyringRemove = Command(
@@ -65,7 +65,7 @@ extension Command {
         ]
     ) { invocation in
         try await invocation.change(
-            .remove(try GossipKeys.keyID(invocation.arguments[0], invocation.console)))
+            .remove(try GossipKeyLoader.keyID(invocation.arguments[0], invocation.console)))
     }
 }
 
@@ -75,7 +75,7 @@ extension Invocation {
     fileprivate func change(
         _ operation: KeyringChange.Operation, adding key: SecretKey? = nil
     ) async throws -> ExitCode {
-        guard let currentKey = try GossipKeys.configured(values, console).first else {
+        guard let currentKey = try GossipKeyLoader.configured(values, console).first else {
             throw CommandError(
                 "a current gossip key is required; use --gossip-key-file FILE or"
                     + " GREPVINE_GOSSIP_KEY")
@@ -113,7 +113,7 @@ enum KeyringFormatter {
             [["node", "keyring", "version", "keys", "id"]] + rows, leftAligned: 5)
     }
 
-    private static func keys(_ ring: Keyring) -> String {
+    private static func keys(_ ring: KeyringMetadata) -> String {
         ring.keys.map { $0 == ring.primary ? "*\($0)" : "\($0)" }.joined(separator: " ")
     }
 
@@ -129,7 +129,7 @@ enum KeyringFormatter {
         }
     }
 
-    private static func write(_ ring: Keyring?, to json: inout JSONWriter) {
+    private static func write(_ ring: KeyringMetadata?, to json: inout JSONWriter) {
         guard let ring else { return json.null("keyring") }
         json.object("keyring") { json in
             json.member("version", ring.version.number)

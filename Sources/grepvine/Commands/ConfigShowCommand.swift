@@ -18,7 +18,7 @@ extension Command {
         return .success
     }
 
-    private static func settings(_ invocation: Invocation) async throws -> [SettingValue] {
+    private static func settings(_ invocation: Invocation) async throws -> [SettingReport] {
         guard let address = invocation.values.address("server") else {
             let served = Setting.accepted(by: "serve").compactMap(\.key)
             return invocation.values.listed.filter { served.contains($0.name) }
@@ -29,7 +29,7 @@ extension Command {
 
 /// Formats settings and their sources as a table or JSON.
 enum SettingFormatter {
-    static func table(_ settings: [SettingValue]) -> String {
+    static func table(_ settings: [SettingReport]) -> String {
         let name = settings.map(\.name.count).max() ?? 0
         let value = min(40, settings.map(\.value.count).max() ?? 0)
         return settings.map { setting in
@@ -38,7 +38,7 @@ enum SettingFormatter {
         }.joined()
     }
 
-    static func json(_ settings: [SettingValue]) -> String {
+    static func json(_ settings: [SettingReport]) -> String {
         JSONWriter.text(layout: .itemPerLine) { json in
             json.object { json in
                 for setting in settings {

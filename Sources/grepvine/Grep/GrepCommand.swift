@@ -17,7 +17,7 @@ extension Command {
         ],
         unsupportedFlags: UnsupportedGrepFlags.reasons
     ) { invocation in
-        let request = try GrepRequest(
+        let request = try GrepCommandOptions(
             invocation.values, arguments: invocation.arguments, console: invocation.console)
         if let files = request.files {
             var search = try FileGrep(request, invocation.console)
@@ -36,10 +36,10 @@ extension Command {
 
 /// Runs one cluster grep and prints the hits as they arrive.
 struct GrepRun {
-    private let request: GrepRequest
+    private let request: GrepCommandOptions
     private let console: Console
 
-    init(_ request: GrepRequest, _ console: Console) {
+    init(_ request: GrepCommandOptions, _ console: Console) {
         self.request = request
         self.console = console
     }

@@ -7,7 +7,7 @@ struct GrepExplanation {
     private let query: GrepQuery
     private let console: Console
 
-    init(_ request: GrepRequest, _ console: Console) {
+    init(_ request: GrepCommandOptions, _ console: Console) {
         query = request.query
         self.console = console
     }

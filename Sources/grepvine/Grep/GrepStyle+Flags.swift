@@ -1,5 +1,6 @@
 extension GrepStyle {
-    /// Builds the style from the command's flags. `GrepRequest` sets the output format afterwards.
+    /// Builds the style from the command's flags. `GrepCommandOptions` sets the output format
+    /// afterwards.
     init(_ values: ResolvedSettings, _ console: Console, _ files: FileSelection?) {
         self.init()
         let isTerminal = console.output.isTerminal

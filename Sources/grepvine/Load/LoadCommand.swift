@@ -59,7 +59,7 @@ struct LoadRun {
 
     func run(_ client: Client) async -> ExitCode {
         let start = CurrentProcess.monotonicNanoseconds
-        var progress = LoadProgress(
+        var progress = TransferProgress(
             "files", total: walk.files.count, totalBytes: walk.totalBytes,
             isTerminal: console.errors.isTerminal, start: start)
         var report = LoadReport(walk)
@@ -145,7 +145,7 @@ extension Client {
 
 extension Console {
     /// Writes a progress line to standard error if one is due.
-    func showProgress(_ progress: inout LoadProgress) {
+    func showProgress(_ progress: inout TransferProgress) {
         guard let line = progress.lineIfDue(at: CurrentProcess.monotonicNanoseconds) else { return }
         errors.write(line)
         _ = errors.flush()

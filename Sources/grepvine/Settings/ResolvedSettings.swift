@@ -174,11 +174,11 @@ extension ResolvedSettings {
 
     /// Every setting that has a configuration key, with its value and source, in table order.
     /// Secrets are redacted.
-    var listed: [SettingValue] {
+    var listed: [SettingReport] {
         settings.filter { $0.key != nil }.map { setting in
             let value = values[setting.flag]
             let text = value?.text ?? ""
-            return SettingValue(
+            return SettingReport(
                 name: setting.name, value: setting.isSecret && !text.isEmpty ? "hidden" : text,
                 origin: (value?.origin ?? .defaultValue).description)
         }

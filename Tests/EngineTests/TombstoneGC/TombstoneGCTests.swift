@@ -13,7 +13,7 @@ struct TombstoneGCTests {
     private var tombstones: Int { test.node.store.statistics.tombstones }
 
     private func metric(_ name: String) -> String? {
-        let text = MetricsReport.text(test.node)
+        let text = PrometheusRenderer.text(test.node)
         return text.split(separator: "\n").first { $0.hasPrefix("grepvine_\(name) ") }
             .map { String($0.dropFirst("grepvine_\(name) ".count)) }
     }

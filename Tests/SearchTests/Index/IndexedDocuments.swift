@@ -44,7 +44,7 @@ struct IndexedDocuments {
             blockSize: blockSize)
     }
 
-    func withIndex<Result>(_ body: (SegmentIndex) throws -> Result) throws -> Result {
+    func withIndex<Result>(_ body: (TrigramIndexView) throws -> Result) throws -> Result {
         try parts.withIndex { index in
             guard let index else { throw InvalidIndexError() }
             return try body(index)
@@ -52,7 +52,7 @@ struct IndexedDocuments {
     }
 
     /// Returns the blocks that overlap the value of document `number`.
-    func blocks(of number: Int, in index: SegmentIndex) -> [Int] {
+    func blocks(of number: Int, in index: TrigramIndexView) -> [Int] {
         (0..<index.blockCount).filter {
             index.block($0).map { $0.range.overlaps(values[number]) } ?? false
         }
@@ -62,14 +62,14 @@ struct IndexedDocuments {
 struct InvalidIndexError: Error {}
 
 extension SegmentIndexParts {
-    func withIndex<Result>(_ body: (SegmentIndex?) throws -> Result) rethrows -> Result {
+    func withIndex<Result>(_ body: (TrigramIndexView?) throws -> Result) rethrows -> Result {
         try header.withUnsafeBytes { facts in
             try blocks.withUnsafeBytes { units in
                 try documents.withUnsafeBytes { documents in
                     try dictionary.withUnsafeBytes { dictionary in
                         try postings.withUnsafeBytes { postings in
                             try body(
-                                SegmentIndex(
+                                TrigramIndexView(
                                     header: IndexSection(facts), blockCount: IndexSection(units),
                                     documentCount: IndexSection(documents),
                                     dictionary: IndexSection(dictionary),

@@ -37,7 +37,7 @@ struct SegmentIndexTests {
         }
     }
 
-    private static func blocks(of trigram: Trigram, in index: SegmentIndex) -> [Int] {
+    private static func blocks(of trigram: Trigram, in index: TrigramIndexView) -> [Int] {
         var set = BlockSet(blockCount: index.blockCount)
         #expect(index.read(trigram, into: &set))
         return (0..<index.blockCount).filter(set.contains)

@@ -76,7 +76,7 @@ struct CipherTests {
 struct KeyringEnvelopeTests {
     private static let keys = (0..<3).map { SecretKey([UInt8](repeating: $0, count: 32))! }
     private static func cipher(_ key: Int) -> AuthenticatedCipher { AuthenticatedCipher(keys[key]) }
-    private static let base = Keyring.Version(number: 8, tag: 9)
+    private static let base = KeyringMetadata.Version(number: 8, tag: 9)
 
     private static let changes = [
         KeyringChangePayload(
@@ -89,7 +89,7 @@ struct KeyringEnvelopeTests {
     private static func content(_ count: Int) throws -> KeyringMaterial {
         let some = Array(keys.prefix(count))
         let ring = try #require(
-            Keyring(number: 7, keys: some.map(\.id), primary: some[count - 1].id))
+            KeyringMetadata(number: 7, keys: some.map(\.id), primary: some[count - 1].id))
         return try #require(KeyringMaterial(ring, some))
     }
 

@@ -109,7 +109,7 @@ enum MessageCorpus {
             .health(NodeHealth()), .health(health),
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .chaos(ChaosReport()), .chaos(chaos),
-            .settings([SettingValue(name: "replicas", value: "3", origin: "flag --replicas")]),
+            .settings([SettingReport(name: "replicas", value: "3", origin: "flag --replicas")]),
         ] + failures.map(Response.failure)
 
     static let repair: RepairReport = {
@@ -144,7 +144,7 @@ enum MessageCorpus {
 
     static let keyrings: KeyringReport = {
         let names = [KeyID(rawValue: 7), KeyID(rawValue: .max)]
-        guard let ring = Keyring(number: 3, keys: names, primary: names[1]) else {
+        guard let ring = KeyringMetadata(number: 3, keys: names, primary: names[1]) else {
             preconditionFailure("the corpus contradicts itself")
         }
         let nodes = KeyringReport.SyncState.allCases.map { state in

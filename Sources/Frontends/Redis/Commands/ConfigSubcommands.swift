@@ -18,7 +18,7 @@ enum ConfigSubcommands {
         [
             ("appendonly", "no"), ("bind", ""),
             ("cluster-enabled", node.context.configuration.respMode == .cluster ? "yes" : "no"),
-            ("databases", String(Database.count)), ("dir", ""),
+            ("databases", String(DatabaseKeyPrefix.count)), ("dir", ""),
             ("latency-monitor-threshold", String(client.commandStats.settings.latencyThreshold)),
             ("maxclients", String(node.context.metrics.process.clientLimit)),
             ("maxmemory", String(node.context.configuration.limits.maxMemory ?? 0)),

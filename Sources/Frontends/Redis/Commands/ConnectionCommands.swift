@@ -182,7 +182,7 @@ enum ConnectionCommands {
                 $0.appendError("ERR value is not an integer or out of range")
             }
         }
-        guard (0..<Database.count).contains(number) else {
+        guard (0..<DatabaseKeyPrefix.count).contains(number) else {
             return client.reply(&output) { $0.appendError("ERR DB index is out of range") }
         }
         client.state.database = number

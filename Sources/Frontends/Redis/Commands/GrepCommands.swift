@@ -126,7 +126,7 @@ extension GrepRequestBuilder {
     /// keys.
     fileprivate mutating func restrict(toDatabase number: Int) throws(GrepOptionError) {
         func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
-            let prefix = Database.prefix(number)
+            let prefix = DatabaseKeyPrefix.prefix(number)
             let limit = Key.maxLength - prefix.count
             guard name.count <= limit else {
                 throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")

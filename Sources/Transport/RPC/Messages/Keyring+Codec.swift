@@ -23,7 +23,7 @@ extension MsgpackWriter {
         }
     }
 
-    private mutating func write(_ ring: Keyring) {
+    private mutating func write(_ ring: KeyringMetadata) {
         writeArray(count: 3)
         write(ring.version.number)
         write(UInt64(ring.primary.rawValue))
@@ -61,12 +61,12 @@ extension MsgpackReader {
             ring: try readNilIfPresent() ? nil : try readKeyring())
     }
 
-    private mutating func readKeyring() throws(MsgpackError) -> Keyring {
+    private mutating func readKeyring() throws(MsgpackError) -> KeyringMetadata {
         try enterArray(3)
         let number = try readUInt()
         let primary = try readKeyID()
         let keys = try readList { (reader) throws(MsgpackError) in try reader.readKeyID() }
-        guard let ring = Keyring(number: number, keys: keys, primary: primary) else {
+        guard let ring = KeyringMetadata(number: number, keys: keys, primary: primary) else {
             throw .invalid("a valid keyring")
         }
         return ring

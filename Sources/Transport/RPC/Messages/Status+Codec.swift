@@ -40,7 +40,7 @@ extension MsgpackWriter {
         write(explanation.route)
     }
 
-    package mutating func write(_ setting: SettingValue) {
+    package mutating func write(_ setting: SettingReport) {
         writeArray(count: 3)
         write(setting.name)
         write(setting.value)
@@ -81,9 +81,9 @@ extension MsgpackReader {
             route: try readString())
     }
 
-    package mutating func readSettingValue() throws(MsgpackError) -> SettingValue {
+    package mutating func readSettingValue() throws(MsgpackError) -> SettingReport {
         try enterArray(3)
-        return SettingValue(
+        return SettingReport(
             name: try readString(), value: try readString(), origin: try readString())
     }
 

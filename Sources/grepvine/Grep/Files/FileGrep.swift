@@ -5,7 +5,7 @@ import GrepvineSearch
 /// Implements `grep --files`: searches local files one at a time, with the same matcher and output
 /// format as a cluster grep.
 struct FileGrep {
-    private let request: GrepRequest
+    private let request: GrepCommandOptions
     private let console: Console
     private let selector: DocumentSelector
     private var explicitFileMatcher: LineMatcher
@@ -22,7 +22,7 @@ struct FileGrep {
     /// write.
     private static let flushInterval: Int64 = 100_000_000
 
-    init(_ request: GrepRequest, _ console: Console) throws {
+    init(_ request: GrepCommandOptions, _ console: Console) throws {
         self.request = request
         self.console = console
         var query = request.query

@@ -1,0 +1,155 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The connection handshake and the handling of incoming frames.
+extension ClientEventLoop {
+    func sendHello(_ link: NodeLink, _ connection: Connection) {
+        let hello = HandshakeHello(
+            role: .client, cluster: configuration.cluster ?? "", name: configuration.name)
+        let header = FrameHeader(kind: FrameKind.hello.rawValue, requestID: 0)
+        connection.output.appendFrame(header, body: hello.encoded())
+        markDirty(link)
+    }
+
+    func receive(_ link: NodeLink, _ connection: Connection) {
+        switch connection.fill() {
+        case .read: (link.consecutiveTimeouts, link.isUnresponsive) = (0, false)
+        case .wouldBlock: return
+        case .full: return fail(link, Self.unreachable(link, "input buffer limit exceeded"))
+        case .closed: return fail(link, Self.unreachable(link, "connection closed by the node"))
+        case .failed: return fail(link, Self.unreachable(link, "connection failed while receiving"))
+        }
+        while link.connection === connection, readFrame(link, connection) {}
+        // Release the memory of an unusually large reply instead of holding it until the connection
+        // closes.
+        connection.shrink(keeping: Self.retainedBufferSize)
+        decompressor.shrink(keeping: Self.retainedBufferSize)
+    }
+
+    private static let retainedBufferSize = 1 << 20
+
+    /// Decodes and handles one frame. Returns false if the next frame is incomplete or invalid.
+    private func readFrame(_ link: NodeLink, _ connection: Connection) -> Bool {
+        // Safe: `readable` is valid until the input changes, which only `consume` below does.
+        let bytes = unsafe UnsafeRawBufferPointer(connection.input.readable)
+        switch unsafe decoder.decode(bytes) {
+        case .needMore: return false
+        case .invalid(let error):
+            fail(link, Self.unreachable(link, "invalid Grepvine RPC frame: \(error)"))
+            return false
+        case .frame(let header, let body, let length):
+            do {
+                let body = unsafe try decompressedBody(header, body)
+                unsafe try handleFrame(header, body, link)
+            } catch {
+                fail(link, Self.unreachable(link, "malformed message: \(error)"))
+            }
+            connection.input.consume(length)
+            return true
+        }
+    }
+
+    private func decompressedBody(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer
+    ) throws(DecompressionError) -> UnsafeRawBufferPointer {
+        guard header.flags.contains(.compressed) else { return unsafe body }
+        return unsafe try decompressor.decompress(body, limit: configuration.maxFrame)
+    }
+
+    private func handleFrame(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, _ link: NodeLink
+    ) throws(MsgpackError) {
+        switch (link.state, FrameKind(rawValue: header.kind)) {
+        case (.handshaking, .welcome):
+            handleWelcome(link, unsafe try HandshakeWelcome(decoding: body))
+        case (.handshaking, .rejected):
+            fail(link, Self.rejection(link, unsafe try HandshakeRejection(decoding: body).failure))
+        case (.ready, .response):
+            let response = unsafe try Response(decoding: body)
+            recordClusterTime(header.clock)
+            matchResponse(response, to: header.requestID, on: link)
+            observe(header.clock)
+            refreshIfStale(epoch: header.epoch, at: link.address)
+        case (.ready, .writeReply), (.ready, .readReply), (.ready, .writeBatchReply),
+            (.ready, .versionBatchReply),
+            (.ready, .readBatchReply):
+            guard unsafe handleOwnerFrame(header, body, on: link) else {
+                throw .invalid("a replica reply")
+            }
+        default: throw .invalid("a frame kind other than \(header.kind)")
+        }
+    }
+
+    private func matchResponse(_ response: Response, to id: UInt64, on link: NodeLink) {
+        if let call = link.inFlight.removeValue(forKey: id) {
+            call.stage = .unrouted
+            return handleResponse(call, response, from: link)
+        }
+        // The call has already ended, but a grep stream that it opened on the node must be closed.
+        guard link.abandonedGreps.remove(id) != nil, case .hits(let batch) = response,
+            batch.summary == nil
+        else { return }
+        backlog.append(
+            PendingCall(
+                .grepCancel(stream: batch.stream), to: .connection(link.token),
+                timeout: configuration.timeout, at: now, isInternal: true))
+    }
+
+    private func handleWelcome(_ link: NodeLink, _ welcome: HandshakeWelcome) {
+        if let failure = handshakeFailure(for: welcome, from: link) { return fail(link, failure) }
+        link.state = .ready
+        link.attemptDeadline = .distantFuture
+        link.failures = 0
+        link.lastFailure = nil
+        link.node = welcome.node
+        link.supportsBatches =
+            welcome.protocolVersion >= ProtocolVersion.clientBatches
+            && configuration.maxFrame >= ClientRequestBatcher.maxReplySize
+        link.keepsAllInMemory = welcome.keepsAllInMemory
+        updateMemberLinks()
+        let queued = link.queue
+        link.queue = []
+        for call in queued {
+            call.stage = .unrouted
+            send(call, on: link)
+        }
+        refreshIfStale(epoch: welcome.epoch, at: link.address)
+    }
+
+    /// Checks a node's protocol version, cluster name and cluster ID. Returns nil if they are
+    /// acceptable.
+    private func handshakeFailure(for welcome: HandshakeWelcome, from link: NodeLink) -> Failure? {
+        guard ProtocolVersion.supported.contains(welcome.protocolVersion) else {
+            let supported = ProtocolVersion.supported
+            return Failure(
+                .unsupportedProtocol,
+                "\(link.address) chose protocol version \(welcome.protocolVersion), this"
+                    + " client supports \(supported.lowerBound) to \(supported.upperBound)")
+        }
+        if let expected = configuration.cluster, expected != welcome.cluster {
+            return Failure(
+                .wrongCluster,
+                "\(link.address) belongs to cluster \"\(welcome.cluster)\", this client expects "
+                    + "cluster \"\(expected)\"")
+        }
+        guard let topology, let id = welcome.clusterID, id != topology.clusterID else { return nil }
+        // A re-formed cluster has a new ID. Reject it while any node of the old cluster is
+        // connected; otherwise discard the old topology and accept it.
+        guard links.values.contains(where: { $0.state == .ready }) else {
+            self.topology = nil
+            memberLinks = []
+            return nil
+        }
+        return Failure(
+            .wrongCluster,
+            "\(link.address) belongs to cluster \"\(welcome.cluster)\" (\(id)), this"
+                + " client is connected to cluster \"\(topology.cluster)\""
+                + " (\(topology.clusterID))")
+    }
+
+    private static func rejection(_ link: NodeLink, _ failure: Failure) -> Failure {
+        var failure = failure
+        failure.message = "\(link.address) rejected the handshake: \(failure.message)"
+        return failure
+    }
+}

@@ -1,0 +1,233 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Synchronization
+
+/// The client's event loop: one thread that owns the poller, the connections and the topology.
+/// Calls arrive through a bounded mailbox and are completed from this thread, which blocks only in
+/// the poller.
+final class ClientEventLoop: @unchecked Sendable {
+    // Exclusivity checks are disabled on hot properties: one thread accesses them, without
+    // re-entry.
+    // Sendable: other threads use only the mailboxes, the wakeup and the `stopping` flag. All other
+    // state belongs to the thread that executes `run`.
+
+    struct DNSResolution: Sendable {
+        var token: UInt64
+        var result: Result<[SocketAddress], SocketError>
+    }
+
+    /// The poller token of the wakeup descriptor. Link tokens start at 1.
+    static let wakeupToken: UInt64 = 0
+    /// The maximum number of times a call is written to a connection.
+    static let maxSends = 4
+
+    let configuration: ClientConfiguration
+    let wakeup: Wakeup
+    let submissions: Mailbox<PendingCall>
+    let cancellations: Mailbox<PendingCall>
+    let resolutions: Mailbox<DNSResolution>
+    private let stopping = Atomic(false)
+
+    // Accessed only by the dispatcher thread.
+    var poller: Poller
+    @safe @exclusivity(unchecked) var now = SystemClock.instant()
+    var random = SeededGenerator(seed: .random(in: .min ... .max))
+    /// When to next check for expired call deadlines and connection timers; never after the
+    /// earliest.
+    private var nextSweep = Instant.distantFuture
+    var links: [Address: NodeLink] = [:]
+    var linksByToken: [UInt64: NodeLink] = [:]
+    var lastToken: UInt64 = ClientEventLoop.wakeupToken
+    @safe @exclusivity(unchecked) var lastRequestID: UInt64 = 0
+    var dirty: [NodeLink] = []
+    let decoder: FrameDecoder
+    let decompressor = BodyDecompressor()
+    var writer = MsgpackWriter()
+    /// The calls completed in this loop iteration. They are resumed together after the output has
+    /// been flushed, so that the callers' threads are woken only once.
+    var completed: [(call: PendingCall, reply: PendingCall.Reply)] = []
+    /// The calls to route or reroute before the next poll.
+    var backlog: [PendingCall] = []
+    /// Scratch buffer for draining `submissions`. Its storage is swapped with the mailbox's to
+    /// avoid allocation.
+    private var submissionBuffer: [PendingCall] = []
+
+    @safe @exclusivity(unchecked) var topology: Topology?
+    /// The link to each member, in the order of the topology's members.
+    @safe @exclusivity(unchecked) var memberLinks: [NodeLink] = [] {
+        didSet { ownerGroups = PartitionOwnerLinksCache() }
+    }
+    /// The topology request in flight, if any.
+    var refreshCall: PendingCall?
+    /// The earliest time at which a node's newer topology epoch may trigger another topology fetch.
+    var refreshNotBefore = Instant.start
+    /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
+    /// reused (rule V2).
+    @safe @exclusivity(unchecked) var clock = VersionClock(origin: .random(in: .min ... .max))
+    /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
+    /// time.
+    private var lastClockReading: (time: WallTime, at: Instant)?
+    /// After clock skew is detected, the client lets nodes timestamp its writes until this time.
+    var clientTimestampsResumeAt = Instant.start
+    @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
+    @safe @exclusivity(unchecked) var ownerGroups = PartitionOwnerLinksCache()
+    /// The earliest time at which a read may need hedging (rule R3).
+    @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
+    /// Limits the share of reads that are hedged.
+    @safe @exclusivity(unchecked) var hedgeBudget = HedgeBudget()
+    /// The calls waiting for the topology refresh.
+    var topologyWaiters: [PendingCall] = []
+
+    init(_ configuration: ClientConfiguration) throws(SocketError) {
+        self.configuration = configuration
+        decoder = FrameDecoder(limit: configuration.maxFrame)
+        wakeup = try Wakeup()
+        poller = try Poller()
+        submissions = Mailbox(capacity: max(1024, 2 * configuration.maxInFlight), wakeup: wakeup)
+        // Effectively unbounded: a call is cancelled at most once, and each loop iteration drains
+        // the mailbox.
+        cancellations = Mailbox(capacity: 1 << 24, wakeup: wakeup)
+        resolutions = Mailbox(capacity: 4096, wakeup: wakeup)
+        try poller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
+    }
+
+    var isStopping: Bool { stopping.load(ordering: .acquiring) }
+
+    /// Makes `run` return promptly. May be called from any thread.
+    func stop() {
+        stopping.store(true, ordering: .releasing)
+        wakeup.signal()
+    }
+
+    /// Cancels a call promptly, without closing its connection. May be called from any thread.
+    func cancel(_ call: PendingCall) {
+        call.markCancelled()
+        _ = cancellations.post(call)
+    }
+
+    /// Runs the event loop until `stop` is called or polling fails, and returns that failure, if
+    /// any. Every call is completed before this returns.
+    func run() -> Failure? {
+        var loopFailure: Failure?
+        do throws(SocketError) {
+            while !isStopping { try runOnce() }
+        } catch {
+            loopFailure = Failure(.unavailable, "the client's event loop failed: \(error)")
+        }
+        shutDown(
+            loopFailure ?? Failure(.cancelled, "the client was shut down before the reply arrived"))
+        return loopFailure
+    }
+
+    private func runOnce() throws(SocketError) {
+        let due = min(nextSweep, nextHedge)
+        let timeout: Duration? = due == .distantFuture ? nil : due - now
+        let count = try poller.wait(timeout: timeout)
+        now = SystemClock.instant()
+        for index in 0..<count {
+            let readiness = poller[index]
+            if readiness.token == Self.wakeupToken { drainMailboxes() } else { handle(readiness) }
+        }
+        if nextSweep <= now { sweep() }
+        if nextHedge <= now { hedgeLateReads() }
+        // Flushing may fail a connection, which returns its calls to the backlog.
+        repeat {
+            routeBacklog()
+            flushAll()
+        } while !backlog.isEmpty || !dirty.isEmpty
+        resumeCompleted()
+    }
+
+    private func resumeCompleted() {
+        for (call, reply) in completed { call.complete(reply) }
+        completed.removeAll(keepingCapacity: true)
+    }
+
+    private func drainMailboxes() {
+        wakeup.clear()
+        var lookups: [DNSResolution] = []
+        resolutions.drain(into: &lookups)
+        for resolution in lookups { handleResolution(resolution) }
+        submissions.drain(into: &submissionBuffer)
+        backlog += submissionBuffer
+        submissionBuffer.removeAll(keepingCapacity: true)
+        // Route submissions first, so that a call is known before its cancellation is handled.
+        routeBacklog()
+        var cancelled: [PendingCall] = []
+        cancellations.drain(into: &cancelled)
+        for call in cancelled { handleCancellation(call) }
+    }
+
+    /// The estimated current cluster time; nil before the first reply.
+    var clusterTime: WallTime? { lastClockReading.map { $0.time + (now - $0.at) } }
+
+    /// Updates the cluster time estimate from the timestamp in a node's reply.
+    func recordClusterTime(_ timestamp: UInt64) {
+        if timestamp > 0 { lastClockReading = (HybridTimestamp(rawValue: timestamp).wall, now) }
+    }
+
+    /// Makes the event loop check call deadlines and connection timers no later than `time`.
+    func wake(at time: Instant) { nextSweep = min(nextSweep, time) }
+
+    /// Expires overdue calls and fires link timers. A sweep visits every call, but runs only when
+    /// the earliest deadline has passed, so its cost is amortised over a call's lifetime.
+    private func sweep() {
+        nextSweep = .distantFuture
+        for call in topologyWaiters
+            + Array(links.values).flatMap({ $0.queue + Array($0.inFlight.values) })
+        {
+            if call.deadline <= now { expire(call) } else { wake(at: call.deadline) }
+        }
+        sweepFanOuts()
+        for link in links.values.sorted(by: { $0.address < $1.address }) {
+            if link.nextTimer <= now { handleTimer(link) }
+            wake(at: link.nextTimer)
+        }
+    }
+
+    private func sweepFanOuts() {
+        for fanOut in fanOuts.all {
+            if fanOut.isAcknowledged {
+                if fanOut.ownerDeadline <= now {
+                    reportMissedWrite(fanOut)
+                } else {
+                    wake(at: fanOut.ownerDeadline)
+                }
+            } else if fanOut.call.deadline <= now {
+                expire(fanOut.call)
+            } else if fanOut.ownerDeadline <= now {
+                handleOwnerTimeout(of: fanOut)
+            } else {
+                wake(at: min(fanOut.call.deadline, fanOut.ownerDeadline))
+            }
+        }
+    }
+
+    private func shutDown(_ failure: Failure) {
+        submissions.close()
+        cancellations.close()
+        resolutions.close()
+        var posted: [PendingCall] = []
+        submissions.drain(into: &posted)
+        for call in posted + backlog + topologyWaiters { finish(call, failure) }
+        for fanOut in fanOuts.all {
+            if fanOut.isAcknowledged {
+                reportMissedWrite(fanOut)
+            } else {
+                finish(fanOut.call, fanOut.call.isRead ? failure : failure.indefinite)
+            }
+        }
+        flushAll()
+        for link in Array(links.values) {
+            for call in link.queue { finish(call, failure) }
+            for call in link.inFlight.values {
+                finish(call, call.isRead ? failure : failure.indefinite)
+            }
+            close(link)
+        }
+        // Fail the calls that the last output flush before shutdown left waiting to be rerouted.
+        for call in backlog { finish(call, failure) }
+        links = [:]
+        resumeCompleted()
+    }
+}

@@ -1,0 +1,191 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Client-coordinated reads and writes (fan-outs). Contacting the owners directly takes one round
+/// trip instead of two through a coordinator (design decision 0008). Anything but the common case
+/// falls back to a coordinating owner, which provides the same guarantees.
+extension ClientEventLoop {
+    /// How long nodes assign the timestamps of this client's writes after either side has rejected
+    /// the other's timestamp for clock skew (rule V3).
+    private static let clientTimestampPause = Duration.seconds(1)
+
+    /// Sends the call directly to its key's replicas if possible, and returns whether it did. This
+    /// is tried once per call, and only if the call specifies a consistency level.
+    func tryFanOut(_ call: PendingCall) -> Bool {
+        guard call.mayFanOut, case .direct = configuration.routing,
+            case .owner(let partition) = call.target
+        else { return false }
+        call.mayFanOut = false
+        switch call.request {
+        case .get(let key, let level?, let atLeast):
+            guard let owners = owners(of: partition) else { return false }
+            return startRead(key, level, atLeast, call, owners)
+        case .set(let key, let value, let contentType, let expiration, let level?, nil)
+        where level != .one && expiration != .keep:
+            guard clientTimestampsResumeAt <= now, let owners = owners(of: partition) else {
+                return false
+            }
+            let version = clock.next(at: SystemClock.wall())
+            var expiry: WallTime?
+            switch expiration {
+            case .never, .keep: break
+            case .at(let time): expiry = time
+            case .after(let time):
+                // Nodes measure a TTL from the write's timestamp, so the client's must be close to
+                // cluster time.
+                guard isNearClusterTime(version.clock.wall) else { return false }
+                expiry = version.clock.wall + time
+            }
+            let record = Record(
+                key: key, version: version, expiry: expiry, contentType: contentType, value: value)
+            return startWrite(record, level, call, owners.preferred)
+        default: return false
+        }
+    }
+
+    /// Returns the owners of a partition, or nil if a fan-out cannot use them. Starts connecting to
+    /// disconnected owners for later calls.
+    private func owners(of partition: Partition) -> PartitionOwnerLinks? {
+        let group =
+            ownerGroups[partition] ?? topology.map { ownerGroups.make(partition, $0, memberLinks) }
+        guard let group, group.supportsFanOut else { return nil }
+        for link in group.preferred.links where link.state == .idle && link.retryAt <= now {
+            connect(link)
+        }
+        return group
+    }
+
+    private func startRead(
+        _ key: Key, _ level: Consistency, _ atLeast: Version?, _ call: PendingCall,
+        _ group: PartitionOwnerLinks
+    ) -> Bool {
+        let size = FrameHeader.size + ReadMessage.headerSize + key.bytes.count
+        guard let order = order(of: group, taking: size, level) else { return false }
+        let fanOut = registerFanOut(call, key, order.links)
+        fanOut.read = ReadCoordinator(owners: order.ids, level: level, atLeast: atLeast ?? .zero)
+        for request in fanOut.read?.start() ?? [] {
+            sendRead(of: fanOut, wantsValue: request.wantsValue)
+        }
+        scheduleHedge(of: fanOut)
+        return true
+    }
+
+    /// Returns the order in which a read contacts the owners, or nil if too few are usable.
+    private func order(of group: PartitionOwnerLinks, taking size: Int, _ level: Consistency)
+        -> OwnerContactOrder?
+    {
+        let links = group.preferred.links
+        if links.allSatisfy({ canAccept(size, $0) && !$0.isUnresponsive }) {
+            // A node that evicts values or spills them to disk must see reads to know which keys
+            // are in use, so reads then go to the key's first owner instead of rotating (rule E1).
+            let canRotate = level != .one && links.allSatisfy { $0.keepsAllInMemory }
+            return canRotate ? group.order(for: fanOuts.nextID) : group.preferred
+        }
+        let usable = links.filter { canAccept(size, $0) }
+        guard usable.count >= max(1, level.repliesNeeded(of: links.count)) else { return nil }
+        // Unresponsive owners go last, so that only the first reads wait for their timeout.
+        let unusable = links.filter { link in !usable.contains { $0 === link } }
+        return OwnerContactOrder(
+            usable.filter { !$0.isUnresponsive } + usable.filter(\.isUnresponsive) + unusable)
+    }
+
+    /// Starts a write fan-out, but only if every owner is reachable. Otherwise a node must
+    /// coordinate, because it keeps retrying the owners that miss the write.
+    private func startWrite(
+        _ record: Record, _ level: Consistency, _ call: PendingCall, _ owners: OwnerContactOrder
+    ) -> Bool {
+        let bytes = record.encoded()
+        let size = FrameHeader.size + WriteMessage.size + bytes.count
+        guard size <= configuration.maxFrame, owners.links.allSatisfy({ canAccept(size, $0) })
+        else { return false }
+        let fanOut = registerFanOut(call, record.key, owners.links)
+        fanOut.write = WriteCoordinator(owners: owners.ids, level: level, version: record.version)
+        for _ in owners.links.indices {
+            let link = fanOut.beginNextRequest()
+            markDirty(link)
+            if link.supportsBatches, bytes.count <= ClientRequestBatcher.maxItemSize {
+                if link.writes.add(fanOut.id, bytes) { flushBatches(of: link) }
+            } else {
+                // Writes must arrive in timestamp order, or the owner would reject the earlier
+                // ones.
+                flushBatches(of: link)
+                link.connection?.output.appendWrite(header(.write, of: fanOut), record: bytes)
+            }
+        }
+        return true
+    }
+
+    private func canAccept(_ size: Int, _ link: NodeLink) -> Bool {
+        guard link.state == .ready, link.node == link.member, let connection = link.connection
+        else { return false }
+        return link.load < configuration.maxInFlight
+            && connection.output.count + size <= connection.outputLimit
+    }
+
+    private func registerFanOut(_ call: PendingCall, _ key: Key, _ links: [NodeLink])
+        -> FanOutRequest
+    {
+        let fanOut = FanOutRequest(
+            fanOuts.nextID, call, key, links, ownerDeadline: now + configuration.ownerTimeout)
+        fanOuts.append(fanOut)
+        call.stage = .fannedOut(fanOut)
+        wake(at: min(call.deadline, fanOut.ownerDeadline))
+        return fanOut
+    }
+
+    /// Sends the read to the next owner that has not been contacted.
+    func sendRead(of fanOut: FanOutRequest, wantsValue: Bool) {
+        let link = fanOut.beginNextRequest(forValue: wantsValue)
+        let key = fanOut.key.bytes
+        markDirty(link)
+        guard link.supportsBatches, key.count <= ClientRequestBatcher.maxItemSize,
+            // A read with a minimum version is not batched: a batched reply cannot say whether that
+            // version was deleted.
+            fanOut.read?.atLeast == .zero
+        else {
+            link.connection?.output.appendRead(
+                header(.read, of: fanOut), wantsValue: wantsValue, key: key)
+            return
+        }
+        let isFull = wantsValue ? link.gets.add(fanOut.id, key) : link.reads.add(fanOut.id, key)
+        if isFull { flushBatches(of: link) }
+    }
+
+    /// Returns the frame header for an unbatched fan-out request.
+    private func header(_ kind: FrameKind, of fanOut: FanOutRequest) -> FrameHeader {
+        FrameHeader(
+            kind: kind.rawValue, requestID: fanOut.id, epoch: topology?.epoch ?? 0,
+            clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.call.deadline - now))
+    }
+
+    /// Returns whether `time` is within the clock skew tolerance of the cluster time.
+    private func isNearClusterTime(_ time: WallTime) -> Bool {
+        guard let clusterTime else { return false }
+        return abs((time - clusterTime).wholeMilliseconds)
+            <= VersionClock.tolerance.wholeMilliseconds
+    }
+
+    /// Advances the client's hybrid logical clock to a timestamp from a node. If the timestamp is
+    /// too far ahead to adopt, the client's versions would be lower than stored ones, so nodes
+    /// assign the timestamps for a while.
+    func observe(_ timestamp: UInt64) {
+        guard timestamp > clock.latest.rawValue else { return }
+        if !clock.observe(HybridTimestamp(rawValue: timestamp), at: SystemClock.wall()) {
+            pauseClientTimestamps()
+        }
+    }
+
+    func pauseClientTimestamps() { clientTimestampsResumeAt = now + Self.clientTimestampPause }
+
+    /// Ends a fan-out and ignores its late replies. An acknowledged write keeps waiting for the
+    /// remaining owners, to find out which of them missed it.
+    func retire(_ fanOut: FanOutRequest) {
+        if fanOut.isAcknowledged { return awaitRemainingAcks(fanOut) }
+        removeFanOut(fanOut)
+    }
+
+    func removeFanOut(_ fanOut: FanOutRequest) {
+        fanOut.endAllRequests()
+        fanOuts.remove(fanOut.id)
+    }
+}

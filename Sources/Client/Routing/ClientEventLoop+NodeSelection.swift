@@ -1,0 +1,99 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Selection of the node that receives a call.
+extension ClientEventLoop {
+    func link(to address: Address) -> NodeLink {
+        if let known = links[address] { return known }
+        let link = NodeLink(address)
+        links[address] = link
+        return link
+    }
+
+    /// Returns the link to send the call on, or nil if no node is left to try.
+    func selectLink(for call: PendingCall) -> NodeLink? {
+        if case .node(let address) = call.target { return untriedLink(address, for: call) }
+        if case .proxy(let address) = configuration.routing {
+            return untriedLink(address, for: call)
+        }
+        switch call.target {
+        case .owner(let partition): return owner(of: partition, for: call) ?? anyNode(for: call)
+        case .anyNode(let first): return anyNode(for: call, first: first)
+        case .node, .connection: return nil
+        }
+    }
+
+    private func untriedLink(_ address: Address, for call: PendingCall) -> NodeLink? {
+        call.tried.contains(address) ? nil : link(to: address)
+    }
+
+    /// Returns the first connected owner, preferring one that is responsive and below
+    /// `maxInFlight`. If none is connected, returns the first that is not backing off. Starts
+    /// connecting to the owners that it skips, for later calls.
+    private func owner(of partition: Partition, for call: PendingCall) -> NodeLink? {
+        guard let topology else { return nil }
+        var slow: NodeLink?
+        var connectable: NodeLink?
+        for index in topology.ownerIndexes(of: partition) {
+            let link = memberLinks[Int(index)]
+            if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
+            if link.state == .ready {
+                // The link to a slow owner fills up with writes that other owners have already
+                // acknowledged.
+                if !link.isUnresponsive, link.load < configuration.maxInFlight { return link }
+                slow = slow ?? link
+            }
+            if link.state == .idle, link.retryAt <= now { connect(link) }
+            if connectable == nil, link.isAvailable(at: now) { connectable = link }
+        }
+        return slow ?? connectable
+    }
+
+    /// Selects any untried node, since every node can serve every key. Prefers `first` if
+    /// connected, then a random connected node, then the first that is not backing off (seeds
+    /// before members), then the one whose backoff ends soonest.
+    private func anyNode(for call: PendingCall, first: Address? = nil) -> NodeLink? {
+        let untried = candidates(first).filter { !call.tried.contains($0.address) }
+        if let preferred = untried.first, preferred.address == first, preferred.state == .ready {
+            return preferred
+        }
+        let ready = untried.filter { $0.state == .ready }
+        if !ready.isEmpty { return ready.randomElement(using: &random) }
+        return untried.first { $0.isAvailable(at: now) } ?? untried.min { $0.retryAt < $1.retryAt }
+    }
+
+    /// Returns the links to `first`, the seeds and the members, in that order and without
+    /// duplicates.
+    private func candidates(_ first: Address?) -> [NodeLink] {
+        var seen: Set<Address> = []
+        let named = (first.map { [$0] } ?? []) + configuration.seeds
+        return (named.map(link(to:)) + memberLinks).filter { seen.insert($0.address).inserted }
+    }
+
+    /// Rebuilds `memberLinks` after the topology or a connection has changed. A seed that turns out
+    /// to be a member becomes that member's link, so there is one connection per node.
+    func updateMemberLinks() {
+        guard let topology else { return }
+        var ready: [NodeID: NodeLink] = [:]
+        for link in links.values where link.state == .ready {
+            guard let node = link.node else { continue }
+            // The lower address wins, so that the result does not depend on hash order.
+            if let other = ready[node], other.address < link.address { continue }
+            ready[node] = link
+        }
+        memberLinks = topology.members.map { member in
+            let link = ready[member.id] ?? link(to: member.address)
+            link.member = member.id
+            return link
+        }
+    }
+
+    /// Removes an idle link that has no queued calls and is not a seed, member or proxy.
+    func removeIfUnused(_ link: NodeLink) {
+        guard link.state == .idle, link.queue.isEmpty, !configuration.seeds.contains(link.address),
+            !memberLinks.contains(where: { $0 === link })
+        else { return }
+        if case .proxy(link.address) = configuration.routing { return }
+        links[link.address] = nil
+    }
+}

@@ -1,0 +1,206 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Handling of the owners' replies to client-coordinated reads and writes.
+extension ClientEventLoop {
+    /// Handles a frame of replies from an owner. Returns false if it is malformed; replies before
+    /// the malformed part have already been processed.
+    func handleOwnerFrame(_ header: FrameHeader, _ body: UnsafeRawBufferPointer, on link: NodeLink)
+        -> Bool
+    {
+        recordClusterTime(header.clock)
+        observe(header.clock)
+        defer { refreshIfStale(epoch: header.epoch, at: link.address) }
+        let epoch = header.epoch
+        var reader = unsafe BatchFrameReader(body)
+        switch FrameKind(rawValue: header.kind) {
+        case .writeReply:
+            guard let message = unsafe WriteReplyMessage(decoding: body) else { return false }
+            handleWriteReply(message.reply, to: header.requestID, epoch, on: link)
+            return true
+        case .readReply:
+            guard let message = unsafe ReadReplyMessage(decoding: body) else { return false }
+            handleReadReply(to: header.requestID, epoch, on: link) { _ in message.reply }
+            return true
+        case .writeBatchReply:
+            while let id = reader.nextID() { handleWriteReply(.accepted, to: id, epoch, on: link) }
+        case .versionBatchReply:
+            while let (id, version) = reader.nextVersion() {
+                handleReadReply(to: id, epoch, on: link) { wantsValue in
+                    guard version != .zero else { return .absent() }
+                    // The owner would have sent a requested value, so a bare version means a
+                    // tombstone.
+                    return ReplicaReadReply(
+                        version: version, state: wantsValue ? .tombstone : .value)
+                }
+            }
+        case .readBatchReply:
+            while let (id, record) = reader.nextRecord() {
+                guard record.kind == .value else { return false }
+                handleReadReply(to: id, epoch, on: link) { _ in
+                    ReplicaReadReply(version: record.version, state: .value, record: record)
+                }
+            }
+        default: return false
+        }
+        return reader.isAtEnd
+    }
+
+    private func handleWriteReply(
+        _ reply: WriteCoordinator.Reply, to id: UInt64, _ epoch: UInt64, on link: NodeLink
+    ) {
+        guard let fanOut = fanOuts[id], fanOut.write != nil, let index = fanOut.endRequest(on: link)
+        else { return }
+        if !fanOut.isAcknowledged {
+            guard acceptReply(fanOut, epoch, from: link) else { return }
+            switch reply {
+            case .refused(.clockSkew): pauseClientTimestamps()
+            case .superseded(let version): observe(version.clock.rawValue)
+            case .notOwner(let epoch): return fallBack(fanOut, refreshingTo: epoch, from: link)
+            default: break
+            }
+        }
+        recordWriteReply(reply, of: fanOut, at: index)
+    }
+
+    /// Passes a replica's read reply to the state machine that counts the read's quorum.
+    ///
+    /// - Parameter reply: Builds the reply, given whether the value was requested. Returns nil if
+    ///   the node does not own the key.
+    private func handleReadReply(
+        to id: UInt64, _ epoch: UInt64, on link: NodeLink, _ reply: (Bool) -> ReplicaReadReply?
+    ) {
+        guard let fanOut = fanOuts[id], fanOut.write == nil,
+            let index = fanOut.endRequest(on: link),
+            acceptReply(fanOut, epoch, from: link)
+        else { return }
+        if let began = fanOut.startedAt { link.tailLatency.record(now - began) }
+        guard let reply = reply(fanOut.wantsValue(of: index)) else {
+            return fallBack(fanOut, refreshingTo: epoch, from: link)
+        }
+        observe(reply.version.clock.rawValue)
+        // A recovering owner may return a value whose tombstone was purged, and the other owners'
+        // batched replies would not reveal that (rule T4).
+        if reply.isRecovering, reply.isStoredRecord, fanOut.read?.level == .one {
+            return fallBack(fanOut)
+        }
+        guard let owner = fanOut.read?.owners[index],
+            let step = fanOut.read?.receive(reply, from: owner)
+        else { return }
+        proceed(fanOut, step)
+    }
+
+    /// Returns whether a reply may count towards the quorum; otherwise reroutes the call to a
+    /// coordinating owner. A reply is discarded if it is too late, or if the owner has a newer
+    /// topology, in which the quorum must be formed (rule P4).
+    private func acceptReply(_ fanOut: FanOutRequest, _ epoch: UInt64, from link: NodeLink) -> Bool
+    {
+        // A reply is this late only if the process was paused. Earlier acknowledgements may have
+        // been lost since, and nodes assume that no operation stays open this long (design decision
+        // 0010).
+        guard
+            now <= fanOut.ownerDeadline || now <= fanOut.ownerDeadline + configuration.ownerTimeout
+        else {
+            fallBack(fanOut)
+            return false
+        }
+        guard epoch > topology?.epoch ?? 0 else { return true }
+        fallBack(fanOut, refreshingTo: epoch, from: link)
+        return false
+    }
+
+    /// Records that the connection to the owner at `index` was lost before it replied.
+    func handleDisconnect(_ fanOut: FanOutRequest, at index: Int, wasTransmitted: Bool) {
+        guard let owner = fanOut.read?.owners[index] else {
+            return recordWriteReply(wasTransmitted ? .lost : .unreachable, of: fanOut, at: index)
+        }
+        if let step = fanOut.read?.receive(.unreachable, from: owner) { proceed(fanOut, step) }
+    }
+
+    private func recordWriteReply(
+        _ reply: WriteCoordinator.Reply, of fanOut: FanOutRequest, at index: Int
+    ) {
+        guard let version = fanOut.write?.version, let owner = fanOut.write?.owners[index],
+            let step = fanOut.write?.receive(reply, from: owner, attempt: version)
+        else { return }
+        switch step {
+        case .finish(.written(let version, let acks)):
+            let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.links.count)
+            fanOut.isAcknowledged = true
+            return finish(fanOut.call, .init(result: .success(.written(receipt))))
+        case .retry: fanOut.mayUseNewVersion = true
+        case .wait, .finish, .storeLocally: break
+        }
+        // Wait for the remaining replies, which show whether a failed write may have been applied.
+        guard !fanOut.hasPendingReplies else { return }
+        // All replicas have replied, but the write may still lack a quorum if some are recovering
+        // or have promised the key to a Paxos ballot. Retrying those replicas is left to a node.
+        if fanOut.isAcknowledged { reportMissedWrite(fanOut) } else { fallBack(fanOut) }
+    }
+
+    private func proceed(_ fanOut: FanOutRequest, _ step: ReadCoordinator.Step) {
+        switch step {
+        case .wait: break
+        case .send(let requests): sendReads(requests, of: fanOut)
+        case .finish(.value(let record)) where record.key == fanOut.key:
+            let entry = Entry(
+                value: record.value, contentType: record.contentType, version: record.version,
+                expiry: record.expiry, mayBeStale: fanOut.read?.mayBeStale ?? true)
+            finish(fanOut.call, .init(result: .success(.entry(entry))))
+        case .finish(.absent), .finish(.tombstone), .finish(.expired), .finish(.evicted):
+            finish(fanOut.call, .init(result: .success(.entry(nil))))
+        // The owners disagree and need read repair, or too few of them replied.
+        case .readRepair, .finish: fallBack(fanOut)
+        }
+    }
+
+    /// Sends reads to owners that have not been contacted. A second request to the same owner means
+    /// that it has a newer version and read repair is needed, so the call falls back to a node.
+    func sendReads(_ requests: [ReadCoordinator.ReplicaRequest], of fanOut: FanOutRequest) {
+        for request in requests {
+            guard fanOut.sentCount < fanOut.links.count,
+                fanOut.links[fanOut.sentCount].node == request.owner
+            else { return fallBack(fanOut) }
+            sendRead(of: fanOut, wantsValue: request.wantsValue)
+        }
+    }
+
+    /// Handles replicas that did not reply in time. A read tries one more replica if it can;
+    /// otherwise the call is retried with a node as its coordinator.
+    func handleOwnerTimeout(of fanOut: FanOutRequest) {
+        fanOut.markUnresponsive()
+        fanOut.ownerDeadline = now + configuration.ownerTimeout
+        fanOut.startedAt = nil
+        guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
+        sendReads([hedge], of: fanOut)
+        wake(at: min(fanOut.call.deadline, fanOut.ownerDeadline))
+    }
+
+    /// Retries the call through a coordinating owner. A write that a read may already have seen
+    /// keeps its version, so that it takes effect once. Any other write gets a new version above
+    /// `timestampFloor`, so that the first attempt can never overwrite later writes.
+    private func fallBack(_ fanOut: FanOutRequest) { backlog.append(release(fanOut)) }
+
+    /// Retries the call through a coordinating owner, after fetching the newer topology from
+    /// `link`.
+    private func fallBack(_ fanOut: FanOutRequest, refreshingTo epoch: UInt64, from link: NodeLink)
+    {
+        let call = release(fanOut)
+        if shouldRefresh(epoch: epoch) {
+            awaitTopology(call, first: link.address)
+        } else {
+            backlog.append(call)
+        }
+    }
+
+    private func release(_ fanOut: FanOutRequest) -> PendingCall {
+        let call = fanOut.call
+        retire(fanOut)
+        if let write = fanOut.write, !write.isCertainlyAbsent {
+            call.timestampFloor = write.version.clock
+            if !fanOut.mayUseNewVersion { call.pinVersion(write.version) }
+        }
+        call.stage = .unrouted
+        return call
+    }
+}

@@ -1,0 +1,98 @@
+package import GrepvineDistCore
+
+/// The text of a chunked collection as a sequence of parts, for reading it page by page. A part is
+/// either a chunk or bytes stored under the collection's own key.
+package struct CollectionTextLayout {
+    private enum Part {
+        case inline([UInt8])
+        /// One chunk. Its first `droppedLines` lines are skipped, because they are entries that
+        /// were trimmed from a stream.
+        case chunk(name: [UInt8], size: Int, droppedLines: Int)
+
+        var size: Int {
+            switch self {
+            case .inline(let bytes): bytes.count
+            case .chunk(_, let size, _): size
+            }
+        }
+    }
+
+    /// The maximum number of parts in one page. It bounds the work for a root whose sizes are
+    /// false.
+    private static let maxPartsPerPage = 1024
+
+    private let parts: [Part]
+
+    /// Creates the layout from `root`, the record under a chunked collection's own key. Returns nil
+    /// if that record is invalid.
+    package init?(_ root: CollectionPageRequest.Root) {
+        let value = StoredValue(root.bytes, root.contentType)
+        if let list = ChunkedList(of: value) {
+            let chunks = list.chunks.map {
+                Part.chunk(name: $0.name, size: $0.bytes, droppedLines: 0)
+            }
+            parts = [.inline(list.head)] + chunks + [.inline(list.tail)]
+        } else if let table = ChunkedTable(of: value) {
+            parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
+        } else if root.contentType == .chunkedStream, let stream = try? StreamValue(value) {
+            parts =
+                [.inline(stream.reassembledHeader)]
+                + Self.parts(stream.chunkIndex, droppedLines: stream.trimmedInFirstChunk) + [
+                    .inline(stream.lines)
+                ]
+        } else {
+            return nil
+        }
+    }
+
+    private static func parts<Position>(
+        _ index: ChunkIndex<Position>, droppedLines: Int = 0
+    ) -> [Part] {
+        zip(index.names, index.chunks).enumerated().map { offset, chunk in
+            .chunk(name: chunk.0, size: chunk.1.bytes, droppedLines: offset == 0 ? droppedLines : 0)
+        }
+    }
+
+    /// Returns which parts of the collection (chunks or inline bytes) form the page that starts at
+    /// `cursor`: as many as fit into `maxBytes`, but at least `minCount`.
+    package func range(from cursor: Int, maxBytes: Int, minCount: Int) -> Range<Int> {
+        let start = min(cursor, parts.count)
+        var (end, remaining) = (start, maxBytes)
+        let limit = min(parts.count, start + Self.maxPartsPerPage)
+        while end < limit, parts[end].size <= remaining || end - start < minCount {
+            remaining -= max(0, min(parts[end].size, remaining))
+            end += 1
+        }
+        return start..<end
+    }
+
+    package func chunkNames(in range: Range<Int>) -> [[UInt8]] {
+        parts[range].compactMap { if case .chunk(let name, _, _) = $0 { name } else { nil } }
+    }
+
+    /// Concatenates a range of the collection's parts (chunks or inline bytes) into a page. Returns
+    /// nil if a chunk is missing or its size differs from the size in the chunk index.
+    package func page(_ range: Range<Int>, chunk: ([UInt8]) -> [UInt8]?) -> CollectionPage? {
+        var bytes: [UInt8] = []
+        for part in parts[range] {
+            switch part {
+            case .inline(let text): bytes += text
+            case .chunk(let name, let size, let droppedLines):
+                guard let text = chunk(name), !text.isEmpty, text.count == size else { return nil }
+                bytes += text[CollectionTextCodec.end(ofFirst: droppedLines, in: text)...]
+            }
+        }
+        let next = range.upperBound < parts.count ? range.upperBound : nil
+        return CollectionPage(bytes: bytes, next: next)
+    }
+}
+
+extension StreamValue {
+    /// The metadata lines that precede the entries when the stream is reassembled into one value.
+    fileprivate var reassembledHeader: [UInt8] {
+        var stream = self
+        (stream.chunkIndex, stream.trimmedInFirstChunk) = (ChunkIndex(), 0)
+        let text = stream.text
+        return Array(text.dropLast(lines.count))
+    }
+}

@@ -1,0 +1,38 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Release of Paxos promises that no write will fulfil (rule C2). A promise never expires by
+/// itself.
+extension AtomicCommandCoordinator {
+    /// Releases a ballot's promise on all replicas, because the command will not write.
+    mutating func releasePromise(
+        _ ballot: Version?, on key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let ballot else { return }
+        let partition = Partition(of: key)
+        let message = PromiseReleaseMessage(ballot, on: key)
+        for owner in context.topology?.owners(of: partition) ?? [] where owner != context.id {
+            _ = context.send(message, context.nextID(), to: owner)
+        }
+        replica.releasePromise(ballot, on: key, partition)
+    }
+
+    /// Resolves the Paxos promises that this replica holds for commands that appear to be
+    /// abandoned. If a promise belongs to a transaction, that transaction is recovered. Otherwise
+    /// the key's proposer rewrites the key unchanged, which ends the promise.
+    mutating func resolveOverduePromises(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard !replica.promises.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
+        let overdue = replica.overduePromises(
+            since: context.now.instant - context.timeouts.retry * 2, now: context.now.instant)
+        for transaction in overdue.transactions {
+            resolveTransaction(transaction, &context, &replica)
+        }
+        for key in overdue.keys where queues[key]?.round == nil {
+            context.metrics.abandonedPromises += 1
+            rewriteUnchanged(key, requester: .none, &context, &replica)
+        }
+    }
+}

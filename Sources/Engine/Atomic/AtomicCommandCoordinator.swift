@@ -1,0 +1,171 @@
+import GrepvineDistCore
+
+/// The component that executes atomic commands and transactions with Paxos (design decisions 0033
+/// and 0037). It proposes the commands for keys whose first owner is this node, forwards the
+/// others, and resolves abandoned promises.
+struct AtomicCommandCoordinator {
+    var queues: [Key: CommandQueue] = [:]
+    /// Keys whose queue may be able to start its next round.
+    var ready: [Key] = []
+    /// Number of commands that are queued or in a round on this node.
+    var count = 0
+    /// The transactions that this node coordinates, by ID.
+    var transactions: [UInt64: RunningTransaction] = [:]
+    var commitIDs = CommitIDPool()
+    /// The abandoned transactions that this node is recovering, by commit record.
+    var transactionRecoveries: [CommitRecord.ID: TransactionRecovery] = [:]
+    /// Commands forwarded to other proposers, by the request ID of the `forward` message.
+    var forwarded: [UInt64: ForwardedCommand] = [:]
+    /// Maps the request ID of each query in flight that asks replicas whether a forwarded command
+    /// was applied to that command's key in `forwarded`.
+    var outcomeQueries: [UInt64: UInt64] = [:]
+    var orphanChunks = OrphanChunkCollector()
+    var pinnedChunks = PinnedChunks()
+
+    /// Whether any command or transaction is in flight, not counting blocked commands such as
+    /// BLPOP.
+    var hasRequestsInFlight: Bool {
+        count > 0 || !forwarded.isEmpty || transactions.values.contains { !$0.isBlocked }
+    }
+
+    /// Recently received `forward` messages, remembered so that a duplicated frame is executed only
+    /// once.
+    private var received: Set<MessageID> = []
+    private var receivedBefore: Set<MessageID> = []
+    private var nextRotation = Instant.start
+
+    private struct MessageID: Hashable {
+        let peer: NodeID
+        let requestID: UInt64
+    }
+
+    /// Records a forwarded command. Returns false if it is a duplicate.
+    ///
+    /// - Parameter window: How long a duplicate of a frame can be delayed.
+    mutating func recordIfNew(
+        _ requestID: UInt64, from peer: NodeID, within window: Duration, now: Instant
+    ) -> Bool {
+        if nextRotation <= now {
+            (receivedBefore, received) = (received, [])
+            nextRotation = now + window
+        }
+        let messageID = MessageID(peer: peer, requestID: requestID)
+        return !receivedBefore.contains(messageID) && received.insert(messageID).inserted
+    }
+
+    private var lastTime: (wall: WallTime, microseconds: Int64) = (WallTime(milliseconds: 0), 0)
+
+    /// Returns a synthetic microsecond count, up to 999, that orders commands within one
+    /// millisecond.
+    mutating func microseconds(at wall: WallTime) -> Int64 {
+        lastTime = wall == lastTime.wall ? (wall, min(999, lastTime.microseconds + 1)) : (wall, 0)
+        return lastTime.microseconds
+    }
+
+    /// The lowest ballot in use, which is a lower bound on the timestamps that this node's commands
+    /// and transactions may still write.
+    var lowestBallot: HybridTimestamp? {
+        let ballots =
+            queues.values.compactMap(\.round?.ballot)
+            + transactions.values.flatMap(\.ballots.values)
+        return ballots.min()?.clock
+    }
+}
+
+/// Allocates the number that forms part of the key of a transaction's commit record. Numbers are
+/// reused, so that deleted commit records leave few tombstones.
+struct CommitIDPool {
+    private var free: [UInt32] = []
+    private var next: UInt32 = 0
+
+    mutating func allocate() -> UInt32 {
+        if let id = free.popLast() { return id }
+        next += 1
+        return next
+    }
+
+    /// Returns a number to the pool. Call this only when no write of the transaction can still be
+    /// applied.
+    mutating func release(_ id: UInt32) { free.append(id) }
+}
+
+/// Progress of completing a transaction whose coordinator appears to have failed.
+struct TransactionRecovery {
+    /// Number of the transaction's writes that are still in flight.
+    var outstanding = 0
+    /// Whether a write has failed in this attempt.
+    var hasFailed = false
+    /// The encoded commit record, used to delete it only if it is unchanged.
+    var value: [UInt8] = []
+}
+
+/// An atomic command that is queued on the proposer for its key.
+struct QueuedCommand {
+    /// The recipient of a command's reply.
+    enum Requester {
+        case client(RequestID)
+        /// Pipelined requests that were combined into one command, in order.
+        case clients([RequestID])
+        /// The node that forwarded the command, and its request ID.
+        case peer(NodeID, UInt64)
+        /// This node, which is reading a commit record to recover a transaction.
+        case transactionRecovery(CommitRecord.ID)
+        /// This node, which is checking whether a collection still references suspected orphan
+        /// chunks.
+        case orphanCheck(Key)
+        /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
+        /// promise.
+        case none
+    }
+
+    let command: AtomicCommand
+    let requester: Requester
+    let deadline: Instant
+}
+
+/// The proposer's queue of atomic commands for one key. Commands that arrive during a Paxos round
+/// are batched into the next: the key is read once, the commands are applied in order, and the
+/// result is written once.
+struct CommandQueue {
+    /// One Paxos round for a batch of commands.
+    struct Round {
+        let batch: [QueuedCommand]
+        /// The round's ballot; nil for a read-only round, which needs no promise.
+        let ballot: Version?
+        var replies: [CommandReply] = []
+        var chunks = PaxosRoundChunkState()
+        var deadline: Instant { batch.map(\.deadline).max() ?? .start }
+    }
+
+    /// Maximum number of commands in one round.
+    static let maxBatchSize = 256
+
+    var waiting: [QueuedCommand] = []
+    var round: Round?
+    /// Whether the next round must use a ballot, because the previous round found that it has to
+    /// write.
+    var needsPromise = false
+    /// The collection's version at the time when a Paxos round last found one of its chunks
+    /// missing.
+    var versionWithMissingChunks: Version?
+    /// Number of consecutive rounds that were preempted; it determines the backoff.
+    var conflicts = 0
+    var isBackingOff = false
+}
+
+/// An atomic command that was forwarded to its proposer and awaits a reply.
+struct ForwardedCommand {
+    let command: AtomicCommand
+    let key: Key
+    let requester: QueuedCommand.Requester
+    let proposer: NodeID
+    let deadline: Instant
+    /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
+    let forwardedAt: HybridTimestamp
+    /// Progress in asking the replicas whether the command was applied; set once the proposer is
+    /// presumed to have failed.
+    var recovery: PendingOutcomeRecovery?
+    /// Whether the proposer rejected the command without applying it, so that it can be forwarded
+    /// again.
+    var wasRejected = false
+}

@@ -1,0 +1,97 @@
+import GrepvineDistCore
+
+/// State of a client's read on the fast path (design decision 0040).
+struct PendingFastRead {
+    let request: RequestID
+    let hash: KeyHash
+    let level: Consistency
+    let startedAt: Instant
+    let deadline: Instant
+    /// When to send a hedged request to one more replica; `distantFuture` if no hedge is pending.
+    var hedgeAt = Instant.distantFuture
+    /// Number of replies required from other replicas.
+    let requiredReplies: Int
+    /// Whether this node owns the key. If so, it reads the value locally, and the other replicas
+    /// return only versions.
+    let isLocalOwner: Bool
+    /// Whether the read is a Redis GET, whose reply can go through `FastPathReplies`.
+    let usesFastReply: Bool
+    /// The version on which all replies so far agree.
+    private(set) var version: Version?
+    /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
+    /// matching versions.
+    var value: UnconfirmedReadValues.Index?
+    /// Bit sets indexed by position in the key's owner list: the replicas that were queried, those
+    /// queried for the value, and those that have replied.
+    private(set) var queried: UInt16 = 0
+    private var queriedForValue: UInt16 = 0
+    private var replied: UInt16 = 0
+
+    init(
+        _ request: RequestID, _ hash: KeyHash, _ level: Consistency, startedAt: Instant,
+        deadline: Instant, requiredReplies: Int, isLocalOwner: Bool, usesFastReply: Bool
+    ) {
+        self.request = request
+        self.hash = hash
+        self.level = level
+        self.startedAt = startedAt
+        self.deadline = deadline
+        self.requiredReplies = requiredReplies
+        self.isLocalOwner = isLocalOwner
+        self.usesFastReply = usesFastReply
+    }
+
+    func wasQueried(_ ownerIndex: Int) -> Bool { queried >> UInt16(ownerIndex) & 1 == 1 }
+
+    func awaitsReply(_ ownerIndex: Int) -> Bool {
+        (queried & ~replied) >> UInt16(ownerIndex) & 1 == 1
+    }
+
+    /// Whether the read needs the value from another replica, and none that was asked for it has
+    /// replied.
+    var awaitsValue: Bool { !isLocalOwner && queriedForValue & replied == 0 }
+
+    mutating func markQueried(_ ownerIndex: Int, forValue: Bool) {
+        queried |= 1 << UInt16(ownerIndex)
+        if forValue { queriedForValue |= 1 << UInt16(ownerIndex) }
+    }
+
+    /// Records a replica's reply. Returns false if its version differs from that of earlier
+    /// replies.
+    mutating func recordReply(_ version: Version, from ownerIndex: Int) -> Bool {
+        guard self.version ?? version == version else { return false }
+        self.version = version
+        replied |= 1 << UInt16(ownerIndex)
+        return true
+    }
+
+    /// Whether enough replicas have replied, and the value is either local or has been returned by
+    /// one of them.
+    var isComplete: Bool {
+        replied.nonzeroBitCount >= requiredReplies
+            && (isLocalOwner || queriedForValue & replied != 0)
+    }
+}
+
+/// Values returned by other replicas, held until enough replicas confirm their version. They are
+/// stored outside `PendingFastRead`, so that it stays cheap to copy.
+struct UnconfirmedReadValues {
+    typealias Index = Int32
+
+    private var entries: [Entry?] = []
+    private var free: [Index] = []
+
+    mutating func insert(_ entry: Entry) -> Index {
+        guard let index = free.popLast() else {
+            entries.append(entry)
+            return Index(entries.count - 1)
+        }
+        entries[Int(index)] = entry
+        return index
+    }
+
+    mutating func take(_ index: Index) -> Entry? {
+        free.append(index)
+        return entries[Int(index)].take()
+    }
+}

@@ -1,0 +1,28 @@
+import GrepvineDistCore
+
+/// The owners that were tried without success for a set of partitions in a grep.
+struct FailedSearchAttempts {
+    /// Owners that failed, or turned out not to own the partitions.
+    var failed: [NodeID] = []
+    /// Owners that lack a version that the query requires (rule G4), or may have missed writes.
+    /// They may be retried.
+    var stale: [NodeID] = []
+    /// When all remaining owners were first found to be stale.
+    var staleSince: Instant?
+    /// Set once no owner has caught up in time; a stale owner then searches the data that it has.
+    var allowsStale = false
+
+    var all: [NodeID] { failed + stale }
+
+    func failed(_ owners: [NodeID]) -> FailedSearchAttempts {
+        var attempts = self
+        attempts.failed += owners
+        return attempts
+    }
+
+    func stale(_ owner: NodeID) -> FailedSearchAttempts {
+        var attempts = self
+        attempts.stale.append(owner)
+        return attempts
+    }
+}

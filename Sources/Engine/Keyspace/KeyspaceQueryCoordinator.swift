@@ -1,0 +1,444 @@
+import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+
+/// Coordinates DBSIZE and SCAN across the cluster.
+package struct KeyspaceQueryCoordinator {
+    /// A DBSIZE or SCAN request that is waiting for replies from peers.
+    struct Query {
+        let request: RequestID
+        /// Nodes that have not replied yet.
+        var waiting: [NodeID]
+        /// The partition being scanned; nil for a count.
+        var partition: Partition?
+        var page = KeyspaceQueryResult()
+        /// The client's SCAN arguments; nil for a count.
+        var scanRequest: ScanRequest?
+        var attempt: RetryState
+    }
+
+    /// The arguments of a SCAN.
+    struct ScanRequest {
+        /// The client's cursor; 0 starts a new scan.
+        var cursor: UInt64
+        /// Approximate number of keys to return.
+        var limit: Int
+        /// The type of value that the keys must have; nil for any.
+        var kind: UInt8?
+    }
+
+    /// The owners that a query has tried without success, and how far its requirements have been
+    /// relaxed.
+    struct RetryState {
+        let deadline: Instant
+        /// Owners that are recovering, or may have missed writes.
+        var stale: Set<NodeID> = []
+        /// Owners that did not reply in time.
+        var unresponsive: Set<NodeID> = []
+        /// Set when no up-to-date owner is left, so that owners that may have missed writes are
+        /// accepted.
+        var allowsStale = false
+        /// Set for the last attempt, when all owners have been tried. Owners that timed out are
+        /// queried again and may take until the query's deadline.
+        var isFinal = false
+
+        init(deadline: Instant) { self.deadline = deadline }
+
+        /// Widens the choice of owners after a partition has run out of them: first to stale
+        /// owners, then to unresponsive ones. Returns false if no option is left.
+        mutating func relax() -> Bool {
+            if !allowsStale {
+                (allowsStale, stale) = (true, [])
+            } else if !unresponsive.isEmpty {
+                (isFinal, unresponsive) = (true, [])
+            } else {
+                return false
+            }
+            return true
+        }
+    }
+
+    private(set) var pending: [UInt64: Query] = [:]
+}
+
+/// Each partition is counted or scanned on one owner, preferably this node.
+extension KeyspaceQueryCoordinator {
+    /// Chooses the owner to query for a partition: this node if possible, otherwise the first
+    /// reachable owner not yet ruled out.
+    private func chooseOwner(
+        for partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> NodeID? {
+        if context.isOwner(of: partition),
+            canServe(for: partition, allowsStale: attempt.allowsStale, context, replica)
+        {
+            return context.id
+        }
+        return context.topology?.owners(of: partition).first {
+            $0 != context.id && context.isReachable($0) && !attempt.stale.contains($0)
+                && !attempt.unresponsive.contains($0)
+        }
+    }
+
+    private func canServe(
+        for partition: Partition, allowsStale: Bool, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        let state = replica.state(of: partition, context)
+        return allowsStale ? state.countsForQuorum : state == .inSync
+    }
+
+    /// Whether this node's DBSIZE and SCAN cover the partition. In cluster mode they cover only the
+    /// partitions of which it is the master, because Redis Cluster clients query every master and
+    /// combine the results.
+    private func isInScope(
+        _ partition: Partition, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        context.configuration.respMode == .proxy
+            || context.master(of: partition, replica) == context.id
+    }
+
+    package mutating func count(
+        _ request: RequestID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        count(request, RetryState(deadline: context.operationDeadline), &context, replica)
+    }
+
+    private mutating func count(
+        _ request: RequestID, _ attempt: RetryState, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        var attempt = attempt
+        var assignments: [NodeID: PartitionSet] = [:]
+        for partition in Partition.all where isInScope(partition, context, replica) {
+            guard let source = chooseOwner(for: partition, attempt, context, replica) else {
+                guard attempt.relax() else {
+                    return context.reply(.failure(Self.noOwner(of: partition)), to: request)
+                }
+                return count(request, attempt, &context, replica)
+            }
+            assignments[source, default: PartitionSet()].insert(partition)
+        }
+        let id = context.nextID()
+        var query = Query(request: request, waiting: [], attempt: attempt)
+        query.page.count = assignments[context.id].map { liveKeys(in: $0, replica) } ?? 0
+        for peer in assignments.keys.sorted() where peer != context.id {
+            sendQuery(peer, .count(assignments[peer]!), for: &query, id, &context)
+        }
+        wait(for: query, id, &context)
+    }
+
+    private func sendQuery(
+        _ peer: NodeID, _ keysQuery: KeyspaceQueryMessage.Query, for query: inout Query,
+        _ id: UInt64,
+        _ context: inout NodeContext
+    ) {
+        let allowsStale = query.attempt.allowsStale && context.supportsAllowsStale(peer)
+        if context.send(
+            KeyspaceQueryMessage(keysQuery, allowsStale: allowsStale), id, to: peer,
+            deadline: query.attempt.deadline)
+        {
+            query.waiting.append(peer)
+        }
+    }
+
+    private static func noOwner(of partition: Partition) -> Failure {
+        let text = "partition \(partition) has no reachable replica; try again later"
+        return Failure(.unavailable, text)
+    }
+
+    /// Replies with the page of keys that starts at `cursor`; 0 starts a new scan.
+    package mutating func scan(
+        from cursor: UInt64, limit: Int, kind: UInt8? = nil, _ request: RequestID,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        scan(
+            ScanRequest(cursor: cursor, limit: limit, kind: kind), request,
+            RetryState(deadline: context.operationDeadline), &context, replica)
+    }
+
+    private mutating func scan(
+        _ scanRequest: ScanRequest, _ request: RequestID, _ attempt: RetryState,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let cursor = ScanCursor(scanRequest.cursor) else {
+            return context.reply(.failure(Failure(.badCursor, "invalid cursor")), to: request)
+        }
+        var attempt = attempt
+        var query = Query(request: request, waiting: [], scanRequest: scanRequest, attempt: attempt)
+        var partition = cursor.partition
+        if scanRequest.cursor == 0 {
+            guard let first = firstInScope(from: 0, context, replica) else {
+                return context.effects.append(.keys(query.page, request))
+            }
+            partition = first
+        } else if cursor.orderID != ScanCursor.orderID(of: context.id, since: context.bootEpoch),
+            !isInScope(partition, context, replica)
+        {
+            return context.reply(.failure(Self.foreignCursor(scanRequest.cursor)), to: request)
+        }
+        let issuer = cursor.position == 0 ? nil : cursorOwner(of: cursor, attempt, context, replica)
+        guard let source = issuer ?? chooseOwner(for: partition, attempt, context, replica) else {
+            guard attempt.relax() else {
+                return context.reply(.failure(Self.noOwner(of: partition)), to: request)
+            }
+            return scan(scanRequest, request, attempt, &context, replica)
+        }
+        let start = issuer == nil ? ScanCursor.start(of: partition) : cursor.hash
+        let id = context.nextID()
+        if source == context.id {
+            query.page = keys(from: start, scanRequest, attempt, context, replica)
+        } else {
+            query.partition = partition
+            let limit = UInt32(scanRequest.limit)
+            sendQuery(
+                source, .page(cursor: start, limit: limit, kind: scanRequest.kind), for: &query, id,
+                &context)
+        }
+        wait(for: query, id, &context)
+    }
+
+    package func randomNumber(_ context: inout NodeContext) -> UInt64 {
+        FastHash.fold(context.nextID(), context.clock.origin)
+    }
+
+    /// Returns a cursor at a random position, from which to look for a random key.
+    package mutating func randomCursor(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    )
+        -> UInt64
+    {
+        let candidates = Partition.all.filter { isInScope($0, context, replica) }
+        guard !candidates.isEmpty else { return 0 }
+        let index = Int(randomNumber(&context) % UInt64(candidates.count))
+        let hash = ScanCursor.start(of: candidates[index]) | randomNumber(&context) >> 10
+        return ScanCursor(hash, of: context.id, since: context.bootEpoch).number
+    }
+
+    /// The owner that issued the cursor, whose position is valid only in that owner's key order.
+    /// Nil if that owner is unreachable, has restarted, is stale or has timed out.
+    private func cursorOwner(
+        of cursor: ScanCursor, _ attempt: RetryState, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> NodeID? {
+        context.topology?.owners(of: cursor.partition).first { owner in
+            let epoch =
+                owner == context.id ? context.bootEpoch : context.gossip.member(owner)?.bootEpoch
+            return context.isReachable(owner)
+                && epoch.map { ScanCursor.orderID(of: owner, since: $0) } == cursor.orderID
+                && !attempt.stale.contains(owner) && !attempt.unresponsive.contains(owner)
+                && (owner != context.id || attempt.allowsStale
+                    || !replica.state(of: cursor.partition, context).hasMissedWrites)
+        }
+    }
+
+    private static func foreignCursor(_ number: UInt64) -> Failure {
+        Failure(
+            .badCursor,
+            "cursor \(number) was issued by another node; in cluster mode, continue the"
+                + " scan on that node or restart it with cursor 0")
+    }
+
+    /// The first partition at or after `number` that this node's scans cover.
+    private func firstInScope(
+        from number: Int, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Partition? {
+        Partition.all.dropFirst(number).first { isInScope($0, context, replica) }
+    }
+
+    /// The cursor for the start of the next covered partition; 0 if there is none.
+    private func cursor(
+        after partition: Partition, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> UInt64 {
+        guard let next = firstInScope(from: Int(partition.number) + 1, context, replica) else {
+            return 0
+        }
+        return ScanCursor(ScanCursor.start(of: next), of: context.id, since: context.bootEpoch)
+            .number
+    }
+
+    private mutating func wait(for query: Query, _ id: UInt64, _ context: inout NodeContext) {
+        if query.waiting.isEmpty {
+            context.effects.append(.keys(query.page, query.request))
+        } else {
+            pending[id] = query
+            // An owner normally replies within milliseconds, so try another replica after the retry
+            // interval.
+            let end = query.attempt.deadline
+            let onTimeout = context.now.instant + context.timeouts.retry
+            context.timers.add(
+                .keyspaceQuery(id), due: query.attempt.isFinal ? end : min(onTimeout, end))
+        }
+    }
+
+    private func liveKeys(in partitions: PartitionSet, _ replica: borrowing LocalReplica) -> UInt64
+    {
+        UInt64(partitions.elements.reduce(0) { $0 + replica.store.liveKeys(in: $1) })
+    }
+
+    /// Scans local partitions from `start` until the page is full or the next partition must be
+    /// scanned on another node.
+    private func keys(
+        from start: UInt64, _ scanRequest: ScanRequest, _ attempt: RetryState,
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> KeyspaceQueryResult {
+        var page = KeyspaceQueryResult()
+        var partition = KeyHash(bits: start).partition
+        var resumeHash = addKeys(
+            from: start, in: partition, limit: scanRequest.limit, kind: scanRequest.kind, to: &page,
+            context,
+            replica)
+        while resumeHash == nil, page.keys.count < scanRequest.limit,
+            let next = firstInScope(from: Int(partition.number) + 1, context, replica),
+            chooseOwner(for: next, attempt, context, replica) == context.id
+        {
+            partition = next
+            resumeHash = addKeys(
+                from: ScanCursor.start(of: next), in: next, limit: scanRequest.limit,
+                kind: scanRequest.kind,
+                to: &page, context, replica)
+        }
+        page.cursor =
+            resumeHash.map { ScanCursor($0, of: context.id, since: context.bootEpoch).number }
+            ?? cursor(after: partition, context, replica)
+        return page
+    }
+
+    /// Adds live keys of one partition to the page. Returns the hash at which to resume, or nil at
+    /// the end of the partition.
+    private func addKeys(
+        from start: UInt64, in partition: Partition, limit: Int, kind: UInt8?,
+        to page: inout KeyspaceQueryResult, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> UInt64? {
+        var bytes = 0
+        return replica.store.scan(from: start, in: partition, limit: limit - page.keys.count) {
+            record in
+            guard record.isLive(at: context.now.wall), !record.contentType.isHidden,
+                kind ?? record.contentType.kind == record.contentType.kind
+            else { return true }
+            page.keys.append(Key(Array(record.key)))
+            bytes += record.key.count
+            return bytes < Self.maxPageBytes
+        }
+    }
+
+    /// Maximum bytes of keys in one page, which must fit into a frame.
+    private static let maxPageBytes = 4 << 20
+
+    mutating func onKeys(
+        _ message: KeyspaceQueryMessage, _ id: UInt64, from peer: NodeID,
+        _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        let allowsStale = message.allowsStale
+        var page = KeyspaceQueryResult.rejected
+        switch message.query {
+        case .count(let partitions)
+        where partitions.elements.allSatisfy({
+            canServe(for: $0, allowsStale: allowsStale, context, replica)
+        }):
+            page.count = liveKeys(in: partitions, replica)
+        case .page(let cursor, let limit, let kind)
+        where canServe(
+            for: KeyHash(bits: cursor).partition, allowsStale: allowsStale, context, replica):
+            page = keysForPeer(from: cursor, limit: Int(limit), kind: kind, context, replica)
+        case .count, .page: break
+        }
+        _ = context.send(page, id, to: peer)
+    }
+
+    /// Scans a single partition for a peer, which chooses the owner for the next partition itself.
+    private func keysForPeer(
+        from cursor: UInt64, limit: Int, kind: UInt8?, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> KeyspaceQueryResult {
+        var page = KeyspaceQueryResult()
+        let partition = KeyHash(bits: cursor).partition
+        let resumeHash = addKeys(
+            from: cursor, in: partition, limit: min(limit, 10_000), kind: kind, to: &page, context,
+            replica)
+        let next = Int(partition.number) + 1
+        page.cursor =
+            resumeHash
+            ?? (next < Partition.count
+                ? ScanCursor.start(of: Partition(number: UInt16(next))) : 0)
+        return page
+    }
+
+    mutating func onKeysReply(
+        _ page: KeyspaceQueryResult, _ id: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard var query = pending[id], query.waiting.contains(peer) else { return }
+        if page == .rejected {
+            query.attempt.stale.insert(peer)
+            return retry(id, query, &context, replica)
+        }
+        query.waiting.removeAll { $0 == peer }
+        query.page.count += page.count
+        query.page.keys += page.keys
+        if let partition = query.partition {
+            query.page.cursor = cursor(page.cursor, in: partition, of: peer, context, replica)
+        }
+        pending[id] = query
+        if query.waiting.isEmpty { finish(id, &context) }
+    }
+
+    /// Converts the key hash at which a peer's scan stopped into a SCAN cursor for the client.
+    private func cursor(
+        _ hash: UInt64, in partition: Partition, of peer: NodeID, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> UInt64 {
+        guard hash != 0, KeyHash(bits: hash).partition == partition,
+            let epoch = context.gossip.member(peer)?.bootEpoch
+        else { return cursor(after: partition, context, replica) }
+        return ScanCursor(hash, of: peer, since: epoch).number
+    }
+
+    /// Restarts a query with its updated retry state, so that other owners are chosen.
+    private mutating func retry(
+        _ id: UInt64, _ query: Query, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        pending[id] = nil
+        if let scanRequest = query.scanRequest {
+            scan(scanRequest, query.request, query.attempt, &context, replica)
+        } else {
+            count(query.request, query.attempt, &context, replica)
+        }
+    }
+
+    /// Retries all queries that are waiting for a disconnected peer.
+    mutating func failAll(
+        at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        for id in pending.keys.sorted() {
+            guard var query = pending[id], query.waiting.contains(peer) else { continue }
+            query.attempt.unresponsive.insert(peer)
+            retry(id, query, &context, replica)
+        }
+    }
+
+    /// Retries a query without its unresponsive owners, or fails it if the deadline has passed.
+    mutating func onTimeout(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard var query = pending[id] else { return }
+        guard query.attempt.deadline <= context.now.instant else {
+            query.attempt.unresponsive.formUnion(query.waiting)
+            return retry(id, query, &context, replica)
+        }
+        pending[id] = nil
+        let names = query.waiting.map { context.name(of: $0) }.joined(separator: ", ")
+        context.reply(
+            .failure(Failure(.timedOut, "timed out waiting for \(names) to count or list keys")),
+            to: query.request)
+    }
+
+    private mutating func finish(_ id: UInt64, _ context: inout NodeContext) {
+        guard let query = pending.removeValue(forKey: id) else { return }
+        context.effects.append(.keys(query.page, query.request))
+    }
+}

@@ -1,0 +1,51 @@
+import GrepvineDistCore
+
+/// Counts of a node's in-flight work. All drop to zero when clients are idle and peers are
+/// responsive.
+package struct PendingWorkCounts: Hashable, Sendable {
+    package var writes = 0
+    /// Total size in bytes of the pending writes' records.
+    package var writeBytes = 0
+    /// Hints stored for owners that missed writes.
+    package var hints = 0
+    package var reads = 0
+    /// Atomic commands that this node is proposing or has forwarded, plus its outstanding Paxos
+    /// promises.
+    package var atomicCommands = 0
+    /// Partition transfers for recovery that are queued or running.
+    package var pulls = 0
+    /// Anti-entropy exchanges in progress.
+    package var exchanges = 0
+    /// Partitions in which some owner may be missing writes.
+    package var dirtyPartitions = 0
+    /// Tombstone GC rounds in progress, in which owners agree on a timestamp up to which tombstones
+    /// may be purged.
+    package var tombstoneGCRounds = 0
+    /// Greps that this node is coordinating.
+    package var grepStreams = 0
+    /// Searches of this node's own data.
+    package var searches = 0
+    package var keyspaceQueries = 0
+
+    package init() {}
+}
+
+extension Node {
+    package var pendingWork: PendingWorkCounts {
+        var work = PendingWorkCounts()
+        work.writes = writes.count
+        work.writeBytes = writes.generalPath.bytes + writes.fastPath.bytes
+        work.hints = handoff.count
+        work.reads = reads.count
+        work.atomicCommands =
+            atomicCommands.count + atomicCommands.forwarded.count + replica.promises.count
+        work.pulls = recovery.pendingCount
+        work.exchanges = antiEntropy.inProgressCount
+        work.dirtyPartitions = antiEntropy.dirtyCount
+        work.tombstoneGCRounds = tombstoneGC.inProgressCount
+        work.grepStreams = greps.streams.count
+        work.searches = greps.localSearches.count
+        work.keyspaceQueries = keyspaceQueries.pending.count
+        return work
+    }
+}

@@ -1,0 +1,264 @@
+import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+
+/// Renders a node's metrics in the Prometheus text format.
+package enum PrometheusRenderer {
+    package static func text(_ node: borrowing Node) -> String {
+        var report = PrometheusWriter()
+        process(node.metrics, &report)
+        requests(node.metrics, &report)
+        store(node.store.statistics, &report)
+        evictions(node, &report)
+        cluster(node, &report)
+        hints(node, &report)
+        antiEntropy(node, &report)
+        tombstoneGC(node, &report)
+        gossip(node, &report)
+        gossipEncryption(node, &report)
+        greps(node, &report)
+        search(node, &report)
+        chaos(node.metrics.chaos, &report)
+        return report.text
+    }
+
+    /// Accumulates metrics as Prometheus text, adding the prefix `grepvine_` to each name.
+    struct PrometheusWriter {
+        var text = ""
+
+        mutating func add(_ name: String, _ type: String, _ help: String, _ value: UInt64) {
+            header(name, type, help)
+            text += "grepvine_\(name) \(value)\n"
+        }
+
+        mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
+            add(name, "counter", help, value)
+        }
+
+        mutating func gauge(_ name: String, _ help: String, _ value: Int) {
+            add(name, "gauge", help, UInt64(max(0, value)))
+        }
+
+        /// Writes a metric with one sample for each value of a label.
+        mutating func add(
+            _ name: String, _ type: String, _ help: String, by label: String,
+            _ samples: some Sequence<(String, UInt64)>
+        ) {
+            header(name, type, help)
+            for (value, number) in samples {
+                text += "grepvine_\(name){\(label)=\"\(value)\"} \(number)\n"
+            }
+        }
+
+        mutating func counter(
+            _ name: String, _ help: String, by label: String,
+            _ samples: some Sequence<(String, UInt64)>
+        ) {
+            add(name, "counter", help, by: label, samples)
+        }
+
+        mutating func header(_ name: String, _ type: String, _ help: String) {
+            text += "# HELP grepvine_\(name) \(help)\n# TYPE grepvine_\(name) \(type)\n"
+        }
+    }
+
+    private static func store(_ store: StoreStatistics, _ report: inout PrometheusWriter) {
+        report.gauge(
+            "disk_value_bytes",
+            "Bytes of live data that this node keeps only on disk to save memory; the keys stay "
+                + "in memory.",
+            store.coldBytes)
+        report.gauge(
+            "keys",
+            "Keys stored on this node, excluding tombstones. A sum over all nodes counts each key "
+                + "once per replica.",
+            store.liveKeys)
+        report.gauge(
+            "tombstones",
+            "Tombstones on this node: markers of deleted or expired keys that stop stale replicas "
+                + "from restoring the value.",
+            store.tombstones)
+        report.gauge(
+            "tombstone_bytes",
+            "Memory used by tombstones (markers of deleted or expired keys) on this node, in "
+                + "bytes.",
+            store.tombstoneBytes)
+        report.gauge(
+            "expiring_keys",
+            "Keys stored on this node that have a TTL.", store.expiringKeys)
+        report.counter(
+            "expired_keys_total",
+            "Keys on this node that were replaced by a tombstone because their TTL ran out.",
+            store.expiredKeys)
+        report.gauge(
+            "memory_segments",
+            "Segments (append-only blocks of stored data) on this node, including those kept only "
+                + "on disk.",
+            store.segments)
+        report.gauge(
+            "memory_allocated_bytes",
+            "Memory allocated by this node's storage engine for data, indexes and eviction "
+                + "history, including unused space, in bytes.",
+            store.allocatedBytes)
+        report.gauge(
+            "memory_live_bytes",
+            "Memory used by current keys, values and tombstones on this node, excluding indexes, "
+                + "in bytes.",
+            store.liveBytes)
+        report.gauge(
+            "memory_dead_bytes",
+            "Memory on this node held by overwritten or deleted data until compaction frees it, "
+                + "in bytes.",
+            store.deadBytes)
+        report.gauge(
+            "memory_index_bytes",
+            "Memory used by this node's key index (the hash table for key lookups), in bytes. "
+                + "Grep indexes are not included.",
+            store.indexBytes)
+        report.gauge(
+            "grep_index_bytes",
+            "Memory used by the indexes that speed up grep queries on this node, in bytes.",
+            store.searchIndexBytes)
+        report.gauge(
+            "grep_indexed_bytes",
+            "Bytes of stored data on this node that are currently covered by a grep index.",
+            store.searchIndexedBytes)
+        report.counter(
+            "compaction_copied_bytes_total",
+            "Bytes of live data that compaction on this node copied in order to free old storage "
+                + "blocks.",
+            store.copiedBytes)
+    }
+
+    private static func cluster(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+        let metrics = node.metrics
+        report.gauge(
+            "topology_epoch",
+            "Version of the cluster topology (members and replica placement) that this node uses. "
+                + "Rises with each change; 0 until the node has a topology.",
+            Int(clamping: node.topology?.epoch ?? 0))
+        let members = node.members()
+        report.add(
+            "members", "gauge",
+            "Cluster nodes as seen by this node, by state: alive, suspect (failed a probe), dead "
+                + "(declared failed), left (shut down cleanly).",
+            by: "state",
+            ["alive", "suspect", "dead", "left"].map { liveness in
+                (liveness, UInt64(members.count { $0.liveness.rawValue == liveness }))
+            })
+        report.gauge(
+            "recovering_partitions",
+            "Partitions (key shards) that this node is still restoring from other replicas, as "
+                + "after a restart. Its copies of these do not count toward read quorums.",
+            node.replica.recoveringCount)
+        report.gauge(
+            "behind_partitions",
+            "Partitions (key shards) for which this node may be missing writes that other "
+                + "replicas have acknowledged.",
+            node.replica.partitions.behindCount)
+        report.gauge(
+            "sync_pulls",
+            "Recovery transfers to this node that are running or queued, one per partition (key "
+                + "shard) and source replica.",
+            node.recovery.pendingCount
+        )
+        report.counter(
+            "sync_sent_bytes_total",
+            "Bytes of data this node streamed to replicas that were recovering, as after a "
+                + "restart.",
+            metrics.syncBytes)
+        let work = node.pendingWork
+        report.gauge(
+            "pending_writes",
+            "Writes coordinated by this node that still await a replica's acknowledgement, even "
+                + "if the client already has its reply.",
+            work.writes)
+        report.gauge(
+            "pending_write_bytes",
+            "Size of the writes coordinated by this node that still await a replica's "
+                + "acknowledgement, in bytes.",
+            work.writeBytes)
+        report.gauge(
+            "pending_reads",
+            "Reads coordinated by this node that are waiting for replies from replicas.", work.reads
+        )
+        report.add(
+            "outbox_bytes", "gauge",
+            "Bytes waiting in this node's send queue, by destination node (peer).", by: "peer",
+            node.peers.all.map { ($0.name, UInt64($0.outbox.count)) })
+        report.counter(
+            "outbox_dropped_total",
+            "Internode messages this node dropped because the send queue was full, by destination "
+                + "node (peer).",
+            by: "peer",
+            node.peers.all.map { ($0.name, UInt64($0.outbox.dropped)) })
+        report.header(
+            "compressed_bytes_total", "counter",
+            "Payload bytes of internode messages that this node compressed, by destination node "
+                + "(peer) and stage (before or after compression).")
+        for peer in node.peers.all {
+            for (stage, bytes) in [
+                ("before", peer.outbox.compressed.before), ("after", peer.outbox.compressed.after),
+            ] {
+                report.text +=
+                    "grepvine_compressed_bytes_total{peer=\"\(peer.name)\",stage=\"\(stage)\"} "
+                    + "\(bytes)\n"
+            }
+        }
+        report.counter(
+            "frames_total",
+            "Internode TCP messages (frames) received by this node.", metrics.frames)
+        report.counter(
+            "invalid_frames_total",
+            "Malformed or unknown messages (frames) that this node received over the binary RPC "
+                + "protocol.",
+            metrics.invalidFrames)
+        report.counter(
+            "handshakes_rejected_total",
+            "Incoming RPC connections this node rejected for a wrong cluster, an incompatible "
+                + "protocol version or a duplicate node id.",
+            metrics.handshakesRejected)
+        report.counter(
+            "timestamps_rejected_total",
+            "Received timestamps that this node rejected as more than 500 ms in the future. An "
+                + "increase indicates clock skew.",
+            node.context.clock.rejectedCount)
+    }
+
+    private static func gossipEncryption(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+        let filter = node.gossipFilter
+        report.counter(
+            "gossip_decrypted_total",
+            "Encrypted gossip packets that this node decrypted and accepted.",
+            filter.decrypted)
+        report.header(
+            "gossip_rejected_total", "counter",
+            "Gossip packets rejected by this node's encryption and replay checks, by"
+                + " reason, such as unencrypted, no-keys (this node has no key), forged (failed"
+                + " authentication), previous-boot (predates the sender's restart).")
+        for rejection in DatagramRejection.allCases {
+            report.text +=
+                "grepvine_gossip_rejected_total{reason=\"\(rejection.rawValue)\"}"
+                + " \(filter.count(of: rejection))\n"
+        }
+        report.counter(
+            "gossip_notices_total",
+            "Notices received from other nodes that they reject this node's gossip, as when "
+                + "encryption keys or settings differ.",
+            filter.notices)
+        report.gauge(
+            "gossip_replay_senders",
+            "Senders of encrypted gossip whose recent nonces this node tracks to detect replayed "
+                + "packets.",
+            filter.senders)
+        report.gauge(
+            "gossip_keys",
+            "Gossip encryption keys in this node's keyring; 0 if none is configured.",
+            node.keyring.ring?.keys.count ?? 0)
+        report.gauge(
+            "gossip_keyring_version",
+            "Version of the cluster's set of gossip encryption keys as known to this node. Rises "
+                + "with each change and should be equal on all nodes.",
+            Int(clamping: node.keyring.ring?.version.number ?? 0))
+    }
+}

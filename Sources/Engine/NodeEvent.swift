@@ -1,0 +1,141 @@
+package import GrepvineDistCore
+package import GrepvineScan
+package import GrepvineTransport
+
+/// An input to the node's state machine.
+package enum NodeEvent {
+    /// A client request that the front end cannot serve by itself.
+    case request(Request, RequestID, deadline: Duration?)
+    /// A frame from a peer, with its header decoded and its body still encoded.
+    case frame(FrameHeader, body: UnsafeRawBufferPointer, from: NodeID)
+    /// A gossip datagram that the runtime did not try to decrypt.
+    case datagram([UInt8], from: Address)
+    case decrypted(DecryptedDatagram, from: Address)
+    case decryptionFailed(DecryptionFailure, from: Address)
+    case keyring(KeyringEvent)
+    /// The connection to a peer is established (`linkUp`), or has broken or failed to connect
+    /// (`linkDown`).
+    case linkUp(NodeID, protocolVersion: UInt16 = 1)
+    case linkDown(NodeID)
+    /// A batch of results from the search thread.
+    case searched(SearchResultBatch)
+    /// The result of `NodeEffect.index`.
+    case indexed(IndexBuildResult)
+    /// A client disconnected; its streams and waiting requests are dropped.
+    case sessionClosed(UInt64)
+    /// The result of `NodeEffect.resolve`: the addresses of a host name, empty if the lookup
+    /// failed.
+    case resolved(Address, [Address])
+    /// The result of `NodeEffect.diagnoseSeeds`.
+    case seedsDiagnosed([SeedDiagnosis])
+    /// Reports whether the runtime can accept and serve connections (rule S4).
+    case dataPlane(isHealthy: Bool)
+    /// The node is shutting down and should announce it, so that peers do not treat it as a crash.
+    case leaving
+    /// The time in `Node.nextWake` has been reached. Late and duplicate wake-ups are harmless.
+    case wake
+}
+
+/// Identifies a client request by its connection and its number on that connection.
+package struct RequestID: Hashable, Sendable {
+    package let session: UInt64
+    package let number: UInt64
+    /// Identifies the request in the queue that runs a connection's requests on the same key in
+    /// order, so that its reply can start the next one; 0 if it is not queued. Used only inside the
+    /// node.
+    var keyOrderTicket: UInt64 = 0
+
+    package init(session: UInt64, number: UInt64) {
+        self.session = session
+        self.number = number
+    }
+}
+
+/// An action that the node asks the runtime to perform. Frames for peers are not effects; the
+/// runtime takes them from the per-peer outboxes.
+///
+/// Large payloads are `indirect` to keep the enum small, because replies are copied several times.
+package enum NodeEffect {
+    case reply(Response, RequestID)
+    indirect case keys(KeyspaceQueryResult, RequestID)
+    /// Delivers a Pub/Sub message to a subscribed Redis client.
+    indirect case message(PublishedMessage, to: UInt64)
+    /// Delivers a line to a Redis client in MONITOR mode.
+    case monitorLine([UInt8], to: UInt64)
+    /// Lists all keys that match a pattern, on behalf of a transaction or script.
+    case listKeys([UInt8], RequestID)
+    /// Replies to a Redis client with the list of matching client connections.
+    indirect case listClients(ClientFilter, RequestID)
+    /// Closes the matching Redis client connections and replies with their number.
+    indirect case disconnect(ClientFilter, RequestID)
+    /// Sends a gossip datagram. If it is laid out for encryption, the runtime first encrypts it
+    /// with the keyring's primary key.
+    case datagram([UInt8], to: Address)
+    indirect case keyring(KeyringEffect)
+    /// Maintains connections to exactly these peers.
+    case peers([PeerEndpoint])
+    /// Connects to the peer immediately unless already connected, because it is known to be up.
+    case dial(NodeID)
+    indirect case search(SearchTask)
+    /// Requests the next batch of a search (`searchNext`) or cancels the search (`searchCancel`).
+    case searchNext(UInt64)
+    case searchCancel(UInt64)
+    /// Builds the grep index of a segment. At most one such task is outstanding.
+    indirect case index(TrigramIndexTask)
+    /// Writes the node's identity and topology to the data directory, if there is one, before
+    /// anything is sent.
+    indirect case persist(PersistedNodeState)
+    indirect case log(LogEvent)
+    /// Resolves a host name, off the node's thread.
+    case resolve(Address)
+    /// Checks why these seeds do not respond, off the node's thread.
+    case diagnoseSeeds([Address])
+    /// Applies a client's fault-injection request to peer traffic and replies to the client.
+    indirect case chaos(ChaosRequest, RequestID)
+    /// Stops the node immediately with the given reason.
+    case halt(String)
+}
+
+/// Selects client connections for CLIENT LIST and CLIENT KILL.
+package struct ClientFilter: Hashable, Sendable {
+    /// The client IDs to match; nil matches all.
+    package var ids: [UInt64]?
+    /// Whether the filter matches Redis's client type `normal`, which is the type of every
+    /// connection on the Redis port.
+    package var isNormal = true
+    package var address: String?
+    /// A client to exclude, normally the requester.
+    package var except: UInt64?
+
+    package init(ids: [UInt64]?) { self.ids = ids }
+}
+
+/// The ID and address of a peer that the runtime must stay connected to.
+package struct PeerEndpoint: Hashable, Sendable {
+    package let id: NodeID
+    package let address: Address
+}
+
+/// A human-readable explanation of why a seed does not respond.
+package struct SeedDiagnosis: Hashable, Sendable {
+    package let seed: Address
+    package let text: String
+
+    package init(seed: Address, text: String) {
+        self.seed = seed
+        self.text = text
+    }
+}
+
+/// The identity and topology that a node persists across restarts.
+package struct PersistedNodeState: Hashable, Sendable {
+    package var id: NodeID
+    package var bootEpoch: UInt64
+    package var topology: Topology?
+
+    package init(id: NodeID, bootEpoch: UInt64, topology: Topology? = nil) {
+        self.id = id
+        self.bootEpoch = bootEpoch
+        self.topology = topology
+    }
+}

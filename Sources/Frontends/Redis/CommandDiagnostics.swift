@@ -1,0 +1,204 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The start time and abbreviated arguments of a command in flight, for SLOWLOG and the latency
+/// statistics. Every command that waits has one, so it does not allocate.
+struct TimedCommand {
+    /// The command's index in `RESPCommandSpec.table`.
+    let spec: Int
+    let startedAt: Instant
+    /// Inline storage for the first 24 bytes of the first argument.
+    private var argumentPrefix: (UInt64, UInt64, UInt64) = (0, 0, 0)
+    private let argumentLength: Int
+
+    private static let maxPrefixLength = 24
+
+    init(_ spec: Int, _ arguments: RESPArguments, at startedAt: Instant) {
+        self.spec = spec
+        self.startedAt = startedAt
+        guard arguments.count > 1 else {
+            argumentLength = 0
+            return
+        }
+        let argument = arguments[1]
+        argumentLength = argument.count
+        withUnsafeMutableBytes(of: &argumentPrefix) {
+            $0.copyMemory(
+                from: UnsafeRawBufferPointer(
+                    rebasing: argument[..<min(argument.count, Self.maxPrefixLength)]))
+        }
+    }
+
+    /// The command name and its first argument, truncated as in Redis's SLOWLOG.
+    var arguments: [[UInt8]] {
+        let name = Array(RESPCommandSpec.table[spec].name.utf8)
+        guard argumentLength > 0 else { return [name] }
+        let start = withUnsafeBytes(of: argumentPrefix) { Array($0.prefix(argumentLength)) }
+        guard argumentLength > Self.maxPrefixLength else { return [name, start] }
+        return [
+            name, start + Array("... (\(argumentLength - Self.maxPrefixLength) more bytes)".utf8),
+        ]
+    }
+}
+
+/// Call counts, slow log, latency history and monitors for the Redis clients of one node (INFO
+/// commandstats, SLOWLOG, LATENCY, MONITOR).
+///
+/// Latency is the time that a client waits for its reply from the replicas. A command that the node
+/// replies to immediately is counted but not timed.
+package final class CommandDiagnostics {
+    /// The settings that CONFIG SET can change.
+    struct Settings {
+        /// `slowlog-log-slower-than` in microseconds. A negative value disables the slow log; 0
+        /// logs every timed command.
+        var slowlogThreshold: Int64 = 10_000
+        var slowlogMaxLength = 128
+        /// `latency-monitor-threshold` in milliseconds; 0 disables the latency monitor.
+        var latencyThreshold: Int64 = 0
+    }
+
+    /// Call count and latency of one command.
+    struct Usage {
+        var calls: UInt64 = 0
+        /// Number of calls that waited for a reply. `totalMicroseconds` is the sum of their
+        /// latencies.
+        var timedCalls: UInt64 = 0
+        var totalMicroseconds: UInt64 = 0
+        /// Call counts, indexed by the bit length of the latency in microseconds.
+        var histogram: [UInt64] = []
+    }
+
+    struct SlowlogEntry {
+        let id: UInt64
+        let time: WallTime
+        let microseconds: Int64
+        let command: TimedCommand
+        let address: String
+        let name: String
+    }
+
+    struct LatencySpike {
+        let time: WallTime
+        let milliseconds: Int64
+    }
+
+    // Exclusivity checks are unnecessary, because only the node's thread accesses this object.
+    @exclusivity(unchecked) private(set) var usage = Array(
+        repeating: Usage(), count: RESPCommandSpec.table.count)
+    /// The slow log, as a ring buffer that overwrites its oldest entry. Appending must be cheap,
+    /// because every command of a long pipeline can be slow.
+    @exclusivity(unchecked) private var ring: [SlowlogEntry] = []
+    @exclusivity(unchecked) private var oldest = 0
+    /// The ID of the next slow log entry.
+    @exclusivity(unchecked) private var nextSlowlogID: UInt64 = 0
+    @exclusivity(unchecked) private(set) var settings = Settings()
+    /// Latency spikes, oldest first.
+    private(set) var spikes: [LatencySpike] = []
+    private static let maxSpikes = 160
+    /// IDs of the clients in MONITOR mode.
+    private var monitors: Set<UInt64> = [] { didSet { isMonitored = !monitors.isEmpty } }
+    @exclusivity(unchecked) private(set) var isMonitored = false
+
+    package init() {}
+
+    func recordCall(_ spec: Int) { usage[spec].calls &+= 1 }
+
+    func recordReply(
+        _ command: TimedCommand, for session: RedisConnection, now: MonotonicAndWallTime
+    ) {
+        let microseconds = max(0, now.instant.nanoseconds - command.startedAt.nanoseconds) / 1000
+        usage[command.spec].record(UInt64(microseconds))
+        if settings.slowlogThreshold >= 0, microseconds >= settings.slowlogThreshold,
+            settings.slowlogMaxLength > 0
+        {
+            appendToSlowlog(
+                SlowlogEntry(
+                    id: nextSlowlogID, time: now.wall, microseconds: microseconds, command: command,
+                    address: session.address, name: session.state.name))
+            nextSlowlogID += 1
+        }
+        if settings.latencyThreshold > 0, microseconds / 1000 >= settings.latencyThreshold {
+            spikes.append(LatencySpike(time: now.wall, milliseconds: microseconds / 1000))
+            if spikes.count > Self.maxSpikes { spikes.removeFirst() }
+        }
+    }
+
+    func configure(_ settings: Settings) {
+        (ring, oldest) = (slowlog.prefix(settings.slowlogMaxLength).reversed(), 0)
+        self.settings = settings
+    }
+
+    private func appendToSlowlog(_ command: SlowlogEntry) {
+        guard ring.count == settings.slowlogMaxLength else { return ring.append(command) }
+        ring[oldest] = command
+        oldest = (oldest + 1) % ring.count
+    }
+
+    /// The slow log entries, newest first.
+    var slowlog: [SlowlogEntry] { (ring[oldest...] + ring[..<oldest]).reversed() }
+
+    func resetSlowlog() { (ring, oldest) = ([], 0) }
+
+    func resetSpikes() { spikes = [] }
+
+    /// The values of `InfoReport.counters` at the last CONFIG RESETSTAT. INFO subtracts them.
+    private(set) var countersAtReset: [String: UInt64] = [:]
+
+    func resetUsage(_ counts: [String: UInt64]) {
+        usage = usage.map { _ in Usage() }
+        countersAtReset = counts
+    }
+
+    package func monitor(_ client: UInt64, isOn: Bool) {
+        if isOn { monitors.insert(client) } else { monitors.remove(client) }
+    }
+
+    /// Formats a command for MONITOR. Returns the line and the IDs of the clients that receive it.
+    func monitorLine(
+        _ arguments: RESPArguments, from session: RedisConnection, now: WallTime
+    ) -> (text: [UInt8], clients: [UInt64]) {
+        let rest = String(now.milliseconds % 1000 * 1000)
+        var line = Array(
+            ("+\(now.milliseconds / 1000)." + String(repeating: "0", count: 6 - rest.count) + rest
+                + " [\(session.state.database) \(session.address)]").utf8)
+        for argument in arguments {
+            line += [0x20, 0x22]
+            for byte in argument.prefix(Self.maxArgumentLength) {
+                switch byte {
+                case 0x22, 0x5c: line += [0x5c, byte]
+                case 0x20..<0x7f: line.append(byte)
+                case 0x0a: line += Array("\\n".utf8)
+                case 0x0d: line += Array("\\r".utf8)
+                case 0x09: line += Array("\\t".utf8)
+                default: line += Array("\\x\(byte < 16 ? "0" : "")\(String(byte, radix: 16))".utf8)
+                }
+            }
+            line.append(0x22)
+        }
+        return (line + [13, 10], monitors.sorted())
+    }
+
+    /// Maximum length of an argument that MONITOR shows, in bytes.
+    private static let maxArgumentLength = 1024
+}
+
+extension CommandDiagnostics.Usage {
+    mutating func record(_ microseconds: UInt64) {
+        timedCalls &+= 1
+        totalMicroseconds &+= microseconds
+        if histogram.isEmpty { histogram = Array(repeating: 0, count: 65) }
+        histogram[64 - microseconds.leadingZeroBitCount] += 1
+    }
+
+    /// The cumulative histogram: for each power-of-two limit in microseconds, the number of calls
+    /// with a lower latency.
+    var buckets: [(limit: UInt64, count: UInt64)] {
+        var sum: UInt64 = 0
+        var buckets: [(limit: UInt64, count: UInt64)] = []
+        for (digits, count) in histogram.enumerated() where count > 0 && digits < 64 {
+            sum += count
+            buckets.append((1 << UInt64(digits), sum))
+        }
+        return buckets
+    }
+}

@@ -1,0 +1,99 @@
+package import GrepvineDistCore
+
+/// Eviction counters since startup, by cause.
+package struct EvictionCounts: Hashable, Sendable {
+    /// Values evicted because they had not been read recently.
+    package var unread: UInt64 = 0
+    package var expired: UInt64 = 0
+    /// Values evicted because another owner of the partition reported that it had evicted them.
+    package var byPeer: UInt64 = 0
+    /// Values spilled to disk. These remain readable and are not included in `total`.
+    package var spilled: UInt64 = 0
+
+    package init() {}
+
+    package var total: UInt64 { unread + expired + byPeer }
+}
+
+/// The state of the eviction scan (rule E1): S3-FIFO applied to log segments.
+///
+/// Segments wait in two FIFO queues: `new` for recent writes, and `main` for segments that survived
+/// a scan. The oldest `new` segment is scanned next while that queue holds more than 10% of the
+/// live bytes, otherwise the oldest `main` segment. Records read since the last scan stay in place,
+/// and the segment moves to the back of `main`. The other records are evicted, and compaction
+/// reclaims their space.
+struct EvictionScanState {
+    /// The number of the segment being scanned; 0 for none. `serial` detects reuse of the number,
+    /// and `position` is the scan offset.
+    var victim = 0
+    var serial: UInt64 = 0
+    var position = 0
+    /// The eviction work still owed for recent writes, in segment bytes to scan.
+    var debt = 0
+    var counts = EvictionCounts()
+    var history: EvictionHistory
+    /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
+    var isDecider = [Bool](repeating: true, count: Partition.count)
+    /// Encoded `EvictionNotice`s waiting to be sent to the other owners; see `takeEvictionNotices`.
+    var pendingNotices: [UInt8] = []
+    var notifiesOwners = false
+
+    /// The bytes that eviction scans per byte written. The ratio allows for scanned records that
+    /// must be skipped because another owner decides on their eviction.
+    static let scanRatio = 8
+    static let urgentScanRatio = 32
+    static let batchBytes = 16 << 10
+    /// The limit of `pendingNotices` in bytes. Eviction pauses while it is reached.
+    static let maxNoticeBytes = 256 << 10
+
+    init(_ configuration: StoreConfiguration) {
+        let entries = configuration.evictionHistorySize.map { $0 * Partition.count }
+        history = EvictionHistory(
+            capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 512,
+            preallocate: configuration.evicts)
+    }
+
+    var canQueueNotice: Bool { pendingNotices.count < Self.maxNoticeBytes }
+
+    mutating func queueNotice(_ key: UnsafeRawBufferPointer, _ version: Version) {
+        guard notifiesOwners else { return }
+        EvictionNotice.append(key, version, to: &pendingNotices)
+    }
+}
+
+/// The encoding of one eviction decision for other owners: timestamp, origin, key length and key.
+package enum EvictionNotice {
+    static let headerSize = 18
+
+    package static func append(
+        _ key: UnsafeRawBufferPointer, _ version: Version, to bytes: inout [UInt8]
+    ) {
+        withUnsafeBytes(of: version.clock.rawValue.littleEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: version.origin.littleEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: UInt16(key.count).littleEndian) { bytes.append(contentsOf: $0) }
+        bytes.append(contentsOf: key)
+    }
+
+    /// Decodes the first notice in `bytes` and returns it with its encoded size; nil if it is
+    /// truncated or invalid.
+    package static func first(
+        of bytes: UnsafeRawBufferPointer
+    ) -> (key: UnsafeRawBufferPointer, version: Version, size: Int)? {
+        guard bytes.count > headerSize else { return nil }
+        func load<Field: FixedWidthInteger & BitwiseCopyable>(
+            _ offset: Int, as field: Field.Type
+        ) -> Field {
+            Field(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: field))
+        }
+        let length = Int(load(16, as: UInt16.self))
+        guard length > 0, length <= Key.maxLength, bytes.count >= headerSize + length else {
+            return nil
+        }
+        let version = Version(
+            clock: HybridTimestamp(rawValue: load(0, as: UInt64.self)),
+            origin: load(8, as: UInt64.self)
+        )
+        let key = UnsafeRawBufferPointer(rebasing: bytes[headerSize..<headerSize + length])
+        return (key, version, headerSize + length)
+    }
+}

@@ -1,0 +1,93 @@
+import GrepvineDistCore
+import GrepvineServer
+import GrepvineTransport
+
+/// Reads gossip encryption keys from settings, files and command-line arguments.
+enum GossipKeyLoader {
+    /// Returns the keys from `--gossip-key` and `--gossip-key-file`, primary key first; empty if
+    /// neither is set.
+    static func configured(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
+        -> [SecretKey]
+    {
+        var keys =
+            values.optionalText("gossip-key").flatMap { SecretKey(text: $0) }.map { [$0] } ?? []
+        guard let path = values.rawValue("gossip-key-file") else { return keys }
+        let more = try readKeys(path, console)
+        keys += more.filter { !keys.contains($0) }
+        guard !more.isEmpty, keys.count <= KeyringMetadata.capacity, Set(keys).count == keys.count
+        else {
+            throw CommandError(
+                "\(path): found \(more.count) keys; expected 1 to \(KeyringMetadata.capacity)"
+                    + " distinct keys, one per line, including any --gossip-key")
+        }
+        return keys
+    }
+
+    /// Reads a file with one key per line. Blank lines and lines that begin with `#` are ignored.
+    static func readKeys(_ path: RawArgument, _ console: Console) throws(CommandError)
+        -> [SecretKey]
+    {
+        let text = String(decoding: try console.readFile(path), as: UTF8.self)
+        var keys: [SecretKey] = []
+        for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false)
+            .enumerated()
+        {
+            let trimmedLine = line.trimmed
+            if trimmedLine.isEmpty || trimmedLine.hasPrefix("#") { continue }
+            guard let key = SecretKey(text: trimmedLine) else {
+                throw CommandError(
+                    "\(path): line \(index + 1): invalid key; expected 32 bytes in base64"
+                        + " or hexadecimal")
+            }
+            keys.append(key)
+        }
+        return keys
+    }
+
+    /// Reads one key from an argument: `@FILE`, `-` for standard input, or the key itself.
+    static func key(_ argument: RawArgument, _ console: Console) throws(CommandError) -> SecretKey {
+        if argument == "-" || argument.hasPrefix("@") {
+            let path = argument == "-" ? "/dev/stdin" : argument.dropFirst(1)
+            let keys = try readKeys(path, console)
+            guard keys.count == 1 else {
+                throw CommandError("\(path): expected one key, found \(keys.count)")
+            }
+            return keys[0]
+        }
+        guard let key = argument.text.flatMap({ SecretKey(text: $0) }) else {
+            throw CommandError(
+                "invalid key; expected 32 bytes in base64 or hexadecimal, @FILE, or `-`"
+                    + " for standard input")
+        }
+        return key
+    }
+
+    /// Returns the key ID for an argument that is either an ID, as `keyring list` shows it, or a
+    /// key.
+    static func keyID(_ argument: RawArgument, _ console: Console) throws(CommandError) -> KeyID {
+        if let name = KeyID(hex: argument.description) { return name }
+        let isKey =
+            argument == "-" || argument.hasPrefix("@") || argument.text.map(SecretKey.init) != nil
+        guard isKey else {
+            throw CommandError(
+                "`\(argument)` is neither a key ID (see `keyring list`) nor a key")
+        }
+        return try key(argument, console).id
+    }
+}
+
+extension ServerConfiguration {
+    /// Sets the gossip keys and encryption mode. Throws if the mode needs a key and there is
+    /// neither a key nor a data directory that could hold one.
+    mutating func useGossipKeys(_ values: ResolvedSettings, _ console: Console) throws(CommandError)
+    {
+        gossipKeys = try GossipKeyLoader.configured(values, console)
+        guard let mode = values.optionalText("gossip-encryption") else { return }
+        gossipEncryption = GossipEncryption(rawValue: mode)
+        if gossipEncryption != .off, gossipKeys.isEmpty, dataDirectory == nil {
+            throw CommandError(
+                "--gossip-encryption \(mode) requires a key; create one with `grepvine"
+                    + " keyring generate` and pass it with --gossip-key-file FILE")
+        }
+    }
+}

@@ -1,0 +1,75 @@
+import GrepvineDistCore
+
+/// Tracks the progress of a load, backup or restore and formats periodic status lines. Times are
+/// monotonic nanoseconds.
+struct TransferProgress: Sendable {
+    /// The plural noun for the counted items: "files" or "keys".
+    private let unitName: String
+    /// The total number of items; nil if unknown.
+    private let total: Int?
+    private let totalBytes: Int
+    /// On a terminal one line is redrawn ten times a second; otherwise a new line is printed every
+    /// five seconds.
+    let isTerminal: Bool
+    private(set) var itemCount = 0
+    private(set) var bytes = 0
+    private let start: Int64
+    private var lastShown: Int64
+
+    init(
+        _ unitName: String, total: Int? = nil, totalBytes: Int = 0, isTerminal: Bool, start: Int64
+    ) {
+        self.unitName = unitName
+        self.total = total
+        self.totalBytes = totalBytes
+        self.isTerminal = isTerminal
+        self.start = start
+        lastShown = start
+    }
+
+    mutating func add(bytes: Int) {
+        itemCount += 1
+        self.bytes += bytes
+    }
+
+    /// Returns the text to write to standard error, or nil if no update is due yet.
+    mutating func lineIfDue(at now: Int64) -> String? {
+        let interval: Int64 = isTerminal ? 100_000_000 : 5_000_000_000
+        guard now - lastShown >= interval else { return nil }
+        lastShown = now
+        return isTerminal ? "\r\u{1b}[K" + text(at: now) : text(at: now) + "\n"
+    }
+
+    /// The escape sequence that clears the progress line; empty if not on a terminal.
+    var clearLineSequence: String { isTerminal ? "\r\u{1b}[K" : "" }
+
+    private func text(at now: Int64) -> String {
+        let seconds = Double(max(1, now - start)) / 1e9
+        func part(_ done: String, _ all: String) -> String {
+            total == nil ? done : "\(done) of \(all)"
+        }
+        var text =
+            part(BenchReport.grouped(itemCount), BenchReport.grouped(total ?? 0)) + " \(unitName)"
+        text +=
+            ", " + part(ByteSizeFormat.approximate(bytes), ByteSizeFormat.approximate(totalBytes))
+        text += ", \(BenchReport.grouped(Int(Double(itemCount) / seconds))) \(unitName)/s"
+        text += ", \(ByteSizeFormat.approximate(Int(Double(bytes) / seconds)))/s"
+        if let total, itemCount > 0, itemCount < total {
+            let rest = seconds * (Double(total) / Double(itemCount) - 1)
+            text += ", \(Int(rest.rounded(.up))) s left"
+        }
+        return text
+    }
+}
+
+extension ByteSizeFormat {
+    /// Formats a byte count with one decimal and a binary unit: `12.4 MiB`.
+    static func approximate(_ bytes: Int) -> String {
+        for (unit, scale) in [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)]
+        where bytes >= scale {
+            let tenths = (Double(bytes) / Double(scale) * 10).rounded() / 10
+            return "\(tenths) \(unit)"
+        }
+        return "\(bytes) B"
+    }
+}
