@@ -29,8 +29,8 @@ struct ReconciliationTests {
         var generator = SeededGenerator(seed: UInt64(common + ours * 3 + theirs * 7))
         for _ in 0..<5 {
             let sets = Self.sets(common: common, ours: ours, theirs: theirs, &generator)
-            var encoder = SketchEncoder(sets.theirs)
-            var decoder = SketchDecoder(sets.ours)
+            var encoder = RatelessIBLTEncoder(sets.theirs)
+            var decoder = RatelessIBLTDecoder(sets.ours)
             let step = max(1, (ours + theirs) / 16)
             while !decoder.isComplete, decoder.count < 4 * (ours + theirs) + 64 {
                 let first = decoder.count
@@ -48,9 +48,9 @@ struct ReconciliationTests {
     func rateless() {
         var generator = SeededGenerator(seed: 3)
         let entries = (0..<300).map { _ in generator.next() }
-        var atOnce = SketchEncoder(entries)
+        var atOnce = RatelessIBLTEncoder(entries)
         atOnce.extend(to: 500)
-        var incremental = SketchEncoder(entries.reversed())
+        var incremental = RatelessIBLTEncoder(entries.reversed())
         for count in [1, 2, 7, 8, 100, 99, 499, 500] { incremental.extend(to: count) }
         #expect(incremental.symbols == atOnce.symbols)
     }
@@ -60,7 +60,7 @@ struct ReconciliationTests {
         var generator = SeededGenerator(seed: 4)
         for _ in 0..<300 {
             let own = (0..<Int.random(in: 0...40, using: &generator)).map { _ in generator.next() }
-            var decoder = SketchDecoder(own)
+            var decoder = RatelessIBLTDecoder(own)
             for _ in 0..<4 {
                 let symbols = (0..<Int.random(in: 1...60, using: &generator)).map {
                     _ -> CodedSymbol in
@@ -85,7 +85,7 @@ struct ReconciliationTests {
     func codec() {
         var generator = SeededGenerator(seed: 5)
         for count in [0, 1, 2, 50] {
-            var encoder = SketchEncoder((0..<200).map { _ in generator.next() })
+            var encoder = RatelessIBLTEncoder((0..<200).map { _ in generator.next() })
             encoder.extend(to: 3 + count)
             var symbols = Array(encoder.symbols[3...])
             if count > 1 {

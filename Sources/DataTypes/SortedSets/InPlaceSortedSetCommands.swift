@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// The fast path for common commands on large unchunked sorted sets, such as leaderboards and delay
-/// queues. The lines are sorted, so a score is found by binary search.
+/// The fast path for common commands on a large sorted set that is stored in one record. The record
+/// is text with one member per line in score order, so a score is found by binary search.
 extension AtomicCommand {
     func applyToSortedSet(
         _ value: inout StoredValue?, _ text: [UInt8], _ context: Context

@@ -66,7 +66,7 @@ extension AntiEntropy {
         let deadline = context.now.instant + context.timeouts.operation
         context.metrics.antiEntropy.exchanges += 1
         exchanges[id] = AntiEntropyExchange(
-            partitions: partitions, limit: limit, decoder: SketchDecoder(entries.map(\.name)),
+            partitions: partitions, limit: limit, decoder: RatelessIBLTDecoder(entries.map(\.name)),
             deadline: deadline)
         snapshots[id] = ExchangeSnapshot(
             salt: salt, partitions: PartitionSet(partitions), entries: entries, deadline: deadline)

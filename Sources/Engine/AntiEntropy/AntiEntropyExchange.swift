@@ -18,7 +18,7 @@ struct AntiEntropyExchange {
     /// Only records with timestamps up to this limit are compared.
     let limit: HybridTimestamp
     /// Decodes the peer's sketch; nil once the set difference is known.
-    var decoder: SketchDecoder?
+    var decoder: RatelessIBLTDecoder?
     /// Which record transfers are still in progress: this node fetching the records that it lacks,
     /// and the peer fetching the records that this node offered it.
     var isFetching = false
@@ -38,7 +38,7 @@ struct ExchangeSnapshot {
     let partitions: PartitionSet
     /// Sorted by entry ID.
     let entries: [AntiEntropyEntry]
-    private var sketch: SketchEncoder?
+    private var sketch: RatelessIBLTEncoder?
     /// How much of the sketch (the compact encoding of this node's record IDs) the peer has been
     /// sent so far, in coded symbols.
     private(set) var sentSymbols = 0
@@ -58,7 +58,7 @@ struct ExchangeSnapshot {
     /// Returns the coded symbols `first..<count` of the sketch, the compact encoding of this node's
     /// record IDs from which the peer decodes the difference.
     mutating func symbols(from first: Int, to count: Int) -> [CodedSymbol] {
-        if sketch == nil { sketch = SketchEncoder(entries.map(\.name)) }
+        if sketch == nil { sketch = RatelessIBLTEncoder(entries.map(\.name)) }
         sketch?.extend(to: count)
         sentSymbols = max(sentSymbols, count)
         return sketch.map { Array($0.symbols[first..<count]) } ?? []

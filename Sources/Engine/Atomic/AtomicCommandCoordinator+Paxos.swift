@@ -156,9 +156,9 @@ extension AtomicCommandCoordinator {
         return (replies, value != before)
     }
 
-    /// Continues a round after phase 1: applies the batch to the value that a quorum returned, and
-    /// starts phase 2 if the value changed. A round without a ballot holds no promises, so it
-    /// restarts with a ballot if it has to write.
+    /// Applies the queued commands to the value read in Paxos phase 1, and starts phase 2 if the
+    /// value changed. Commands that were expected only to read use a plain quorum read instead of a
+    /// prepare; if they write after all, the round restarts with a prepare.
     mutating func continueRound(
         on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica

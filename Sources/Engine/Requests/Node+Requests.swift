@@ -170,10 +170,10 @@ extension Node {
             deadline: deadline, &context, &replica)
     }
 
-    /// Whether a SET must read the key first, to choose a version above the stored one. This
-    /// applies if this node is not an owner and an owner is unreachable. A SET whose version turned
-    /// out too low could then not be retried with a new one, because that requires proof that no
-    /// read has returned the first version (rule W2).
+    /// Whether a SET must first read the stored version, to choose a higher one: above level ONE,
+    /// if this node is not an owner and an owner is unreachable. A SET may retry with a higher
+    /// version only if no read can have seen its first attempt, and an unreachable owner cannot
+    /// confirm that (rule W2).
     private func needsReadBeforeWrite(_ key: Key, _ level: Consistency) -> Bool {
         let partition = Partition(of: key)
         guard level != .one, !context.isOwner(of: partition), let topology = context.topology else {

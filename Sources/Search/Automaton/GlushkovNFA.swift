@@ -12,7 +12,7 @@ struct GlushkovNFA: Sendable {
         /// The target NFA state (Glushkov position), which consumes the next scalar, or `accept`.
         var target: Int32
         /// For a transition to `accept`, the character kinds that may follow the match.
-        var kinds: CharacterKindSet
+        var kinds: AdjacentCharacterKinds
 
         static let accept: Int32 = -1
     }
@@ -116,7 +116,7 @@ private struct PositionTable {
         .Transition]
     {
         if transition.node == 0 {
-            let kinds = CharacterKindSet(after: before, where: transition.looks)
+            let kinds = AdjacentCharacterKinds(after: before, where: transition.looks)
             return kinds.isEmpty ? [] : [.init(target: GlushkovNFA.Transition.accept, kinds: kinds)]
         }
         return positionsOfNode[transition.node].compactMap { position in

@@ -121,7 +121,7 @@ struct Determinizer: Sendable {
         return true
     }
 
-    private mutating func addLookahead(for kinds: CharacterKindSet) {
+    private mutating func addLookahead(for kinds: AdjacentCharacterKinds) {
         let accept = Self.accept << 16
         if kinds.contains(.lineEdge) { targets.append(accept | UInt32(utf8.lineEnd)) }
         guard automaton.hasWordAssertions else { return }

@@ -9,7 +9,7 @@ struct PositionMasks: Sendable {
     /// For each `CharacterKind` before a match, the bit mask of the NFA states in which the match
     /// can start. `emptyMatches` holds the kinds that may follow an empty match there.
     private(set) var startMasks: [[UInt64]] = []
-    private(set) var emptyMatches: [CharacterKindSet] = []
+    private(set) var emptyMatches: [AdjacentCharacterKinds] = []
     /// For each `CharacterKind` after a match, the bit mask of the NFA states that complete the
     /// match.
     private(set) var accepting: [[UInt64]]
@@ -23,7 +23,7 @@ struct PositionMasks: Sendable {
         addClassMasks(automaton)
         for kind in CharacterKind.allCases {
             var bits = none
-            var empty: CharacterKindSet = []
+            var empty: AdjacentCharacterKinds = []
             for transition in automaton.startTransitions[kind.rawValue] {
                 if transition.target == GlushkovNFA.Transition.accept {
                     empty.formUnion(transition.kinds)

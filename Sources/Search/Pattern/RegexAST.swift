@@ -105,11 +105,11 @@ enum CharacterKind: Int, CaseIterable, Sendable {
 }
 
 /// A bit set of `CharacterKind` values.
-struct CharacterKindSet: OptionSet, Hashable, Sendable {
+struct AdjacentCharacterKinds: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
-    static let none: CharacterKindSet = []
-    static let all = CharacterKindSet(rawValue: 15)
+    static let none: AdjacentCharacterKinds = []
+    static let all = AdjacentCharacterKinds(rawValue: 15)
 
     init(rawValue: UInt8) { self.rawValue = rawValue }
 
@@ -118,9 +118,9 @@ struct CharacterKindSet: OptionSet, Hashable, Sendable {
     /// Creates the set of kinds that can follow a character of kind `before` such that `looks` hold
     /// between them.
     init(after before: CharacterKind, where looks: LookAroundSet) {
-        var kinds: CharacterKindSet = []
+        var kinds: AdjacentCharacterKinds = []
         for kind in CharacterKind.allCases where looks.hold(before: before, after: kind) {
-            kinds.insert(CharacterKindSet(kind))
+            kinds.insert(AdjacentCharacterKinds(kind))
         }
         self = kinds
     }

@@ -1,7 +1,7 @@
 /// Encoder for a rateless invertible Bloom lookup table (IBLT): produces any number of coded
 /// symbols (table cells) for a set (rule A2). The size of the difference between two sets need not
 /// be known in advance; decoding takes asymptotically 1.35 symbols per differing entry.
-package struct SketchEncoder: Sendable {
+package struct RatelessIBLTEncoder: Sendable {
     package let entries: [UInt64]
     private var mappings: [CodedSymbolIndexGenerator]
     package private(set) var symbols: [CodedSymbol] = []

@@ -1,7 +1,7 @@
 /// Decoder for a rateless invertible Bloom lookup table (IBLT): recovers the symmetric difference
 /// between the local set and a peer's set from the peer's coded symbols (table cells).
-package struct SketchDecoder: Sendable {
-    private var own: SketchEncoder
+package struct RatelessIBLTDecoder: Sendable {
+    private var own: RatelessIBLTEncoder
     /// The peer's symbols minus the local symbols and the entries decoded so far.
     private var symbols: [CodedSymbol] = []
     private var decoded: [DecodedEntry] = []
@@ -18,7 +18,7 @@ package struct SketchDecoder: Sendable {
         var mapping: CodedSymbolIndexGenerator
     }
 
-    package init(_ entries: [UInt64]) { own = SketchEncoder(entries) }
+    package init(_ entries: [UInt64]) { own = RatelessIBLTEncoder(entries) }
 
     /// Number of symbols received so far.
     package var count: Int { symbols.count }
