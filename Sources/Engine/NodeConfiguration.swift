@@ -100,8 +100,8 @@ public struct NodeConfiguration: Sendable {
         /// Tombstones are purged after one second, even if an owner has not seen them (violates
         /// T1).
         case ageBasedPurge
-        /// A write older than the purge horizon (the timestamp up to which tombstones may be
-        /// purged) is accepted, such as a hint replayed after the purge (violates T2).
+        /// A write older than the purge horizon (the timestamp up to which tombstone GC blocks
+        /// writes) is accepted, such as a hint replayed after the purge (violates T2).
         case replayAfterPurge
         /// An owner that has evicted a key does not say so when it replies to a read (violates E1).
         case forgottenEvictions

@@ -12,7 +12,7 @@ package enum NodeEvent {
     case datagram([UInt8], from: Address)
     case decrypted(DecryptedDatagram, from: Address)
     case decryptionFailed(DecryptionFailure, from: Address)
-    case keyring(KeyringEvent)
+    case keyring(KeyVaultResult)
     /// The connection to a peer is established (`linkUp`), or has broken or failed to connect
     /// (`linkDown`).
     case linkUp(NodeID, protocolVersion: UInt16 = 1)
@@ -71,7 +71,7 @@ package enum NodeEffect {
     /// Sends a gossip datagram. If it is laid out for encryption, the runtime first encrypts it
     /// with the keyring's primary key.
     case datagram([UInt8], to: Address)
-    indirect case keyring(KeyringEffect)
+    indirect case keyring(KeyVaultRequest)
     /// Maintains connections to exactly these peers.
     case peers([PeerEndpoint])
     /// Connects to the peer immediately unless already connected, because it is known to be up.

@@ -114,7 +114,7 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var prefetches: [RecordStore.Prefetch] = []
     var lastSessionID: UInt64 = 1 << 16
     /// Records Redis clients' commands for MONITOR and SLOWLOG.
-    let commandLog = CommandDiagnostics()
+    let commandLog = CommandMonitoring()
     /// The effective client limit: `maxConnections`, or less if the file descriptor limit is too
     /// low.
     var clientLimit = 0

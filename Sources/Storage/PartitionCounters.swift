@@ -15,7 +15,7 @@ struct PartitionCounters {
     var expiring = 0
     /// A lower bound on the expiry times of the partition's values, recomputed by the expiry scan.
     var earliestExpiry = Int64.max
-    /// A lower bound on how far the purge horizon (the time up to which tombstones may be purged)
+    /// A lower bound on how far the stable point (the time up to which tombstones may be purged)
     /// must advance to free any tombstone of the partition. Recomputed by each purge.
     var earliestPurge = UInt64.max
 

@@ -8,7 +8,7 @@ import GrepvineTransport
 
 /// A node without I/O. The test advances time and reads the node's output from `node.effects`.
 final class TestNode {
-    let commandStats = CommandDiagnostics()
+    let commandStats = CommandMonitoring()
     var node: Node
     private(set) var now: MonotonicAndWallTime
     /// The searches that the node has started; `cancelledSearches` counts those it cancelled.

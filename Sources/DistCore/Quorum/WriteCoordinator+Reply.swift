@@ -12,9 +12,9 @@ extension WriteCoordinator {
         case superseded(Version)
         /// The replica holds a higher version and no longer knows whether it held this one earlier.
         case supersededMayHaveHeld(Version)
-        /// The version is at or below the replica's purge horizon, the timestamp up to which it may
-        /// have purged tombstones (rule T2). `wasNeverHeld` is true if it certainly never held the
-        /// version.
+        /// The version is at or below the replica's purge horizon, the timestamp up to which
+        /// tombstone GC blocks writes (rule T2). `wasNeverHeld` is true if it certainly never held
+        /// the version.
         case belowHorizon(HybridTimestamp, wasNeverHeld: Bool)
         case notOwner(epoch: UInt64)
         case overloaded

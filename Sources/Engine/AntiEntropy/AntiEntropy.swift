@@ -96,8 +96,8 @@ public struct NodeRepairSettings: Sendable {
     /// How often tombstones that all replicas hold are purged. Purges run more often under memory
     /// pressure. The default is five minutes.
     public var purgeInterval = Duration.seconds(300)
-    /// How far the purge horizon (the timestamp up to which tombstones may be purged) stays behind
-    /// the oldest write that may be in flight: normally, and under memory pressure.
+    /// How far the purge horizon (the timestamp up to which tombstone GC blocks writes) stays
+    /// behind the oldest write that may be in flight: normally, and under memory pressure.
     package var purgeMargin = Duration.seconds(10)
     package var earlyPurgeMargin = Duration.seconds(2)
     /// Number of records that tombstone GC scans before it yields to other work.

@@ -13,7 +13,7 @@ enum ComponentEvent {
     /// This node has lost data that it had acknowledged.
     case dataLost
     /// This node discarded its old records of a partition, because the other owners advanced the
-    /// purge horizon (the timestamp up to which tombstones may be purged) without it.
+    /// purge horizon (the timestamp up to which tombstone GC blocks writes) without it.
     case partitionReset(Partition)
     /// A FLUSHALL is now recorded in the checkpoint on disk, so a restart cannot restore the
     /// flushed keys.

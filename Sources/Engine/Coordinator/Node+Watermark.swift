@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 extension Node {
     /// The timestamp below which this node has no write in flight. The purge horizon, up to which
-    /// tombstones may be purged, never passes it (rule T1).
+    /// tombstone GC blocks writes, never passes it (rule T1).
     ///
     /// Every earlier write from this node has reached all of its replicas, or has been abandoned
     /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject a hint below

@@ -89,7 +89,7 @@ package final class KeyVault {
 
 extension KeyVault {
     /// Performs a keyring effect and returns the resulting event, if any.
-    package func perform(_ effect: KeyringEffect) -> KeyringEvent? {
+    package func perform(_ effect: KeyVaultRequest) -> KeyVaultResult? {
         switch effect {
         case .decryptChange(let envelope, let id):
             return .changeDecrypted(decryptChange(in: envelope), id)

@@ -57,7 +57,7 @@ extension KeyringSync {
         }
     }
 
-    mutating func onKeyring(_ event: KeyringEvent, _ context: inout NodeContext) {
+    mutating func onKeyring(_ event: KeyVaultResult, _ context: inout NodeContext) {
         switch event {
         case .changeDecrypted(nil, let id): context.reply(.failure(Self.unauthorized), to: id)
         case .changeDecrypted(let change?, let id):

@@ -7,7 +7,8 @@ import GrepvineStorage
 struct PersistenceState {
     /// Whether every write and promise that the previous boot acknowledged was found on disk.
     private(set) var isIntact = false
-    /// If `isIntact`, an upper bound on the timestamps that previous boots stored.
+    /// An upper bound on the timestamps stored before this restart. Valid only if all acknowledged
+    /// writes were found on disk (`isIntact`).
     private(set) var restoredClock = HybridTimestamp(rawValue: 0)
     /// Whether the store has yet to start its history of overwritten versions after a restart,
     /// because the node does not know the cluster time.

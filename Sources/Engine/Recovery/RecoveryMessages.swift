@@ -10,7 +10,8 @@ struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
     /// 0 for the first page; afterwards the `next` cursor of the previous reply.
     var cursor: UInt64
     var digest: PartitionDigest
-    /// The sender's purge horizon for the partition.
+    /// The sender's tombstone GC state for the partition: the timestamps up to which it rejects
+    /// writes and may have purged tombstones.
     var horizon: PurgeHorizon
 
     func encoded() -> [UInt8] {
@@ -76,7 +77,8 @@ struct RecoveryPullReplyMessage: PeerMessage {
     var next: UInt64?
     /// Whether the sender is recovering too, and so may lack writes that it acknowledged (rule R5).
     var isRecovering: Bool
-    /// The sender's purge horizon for the partition.
+    /// The sender's tombstone GC state for the partition: the timestamps up to which it rejects
+    /// writes and may have purged tombstones.
     var horizon: PurgeHorizon
     var evictions: EvictionList
 

@@ -39,7 +39,8 @@ package struct LocalReplica: ~Copyable {
 
 // Writes.
 extension LocalReplica {
-    /// Merges a replicated write, unless the purge horizon or a promise rejects it.
+    /// Merges a replicated write, unless it is older than tombstone GC's cutoff (the purge horizon)
+    /// or a Paxos promise on the key blocks it.
     mutating func merge(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, ballot: Version?,
         _ context: inout NodeContext

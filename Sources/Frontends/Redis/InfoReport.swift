@@ -6,7 +6,7 @@ import GrepvineStorage
 /// Builds the text replies of INFO, CLUSTER INFO and CLUSTER NODES.
 enum InfoReport {
     /// Returns the requested INFO sections, or the default sections if none is named.
-    static func info(_ node: borrowing Node, _ commandStats: CommandDiagnostics, sections: [String])
+    static func info(_ node: borrowing Node, _ commandStats: CommandMonitoring, sections: [String])
         -> String
     {
         let all = [
@@ -130,8 +130,7 @@ enum InfoReport {
         ]
     }
 
-    private static func stats(_ node: borrowing Node, _ commandStats: CommandDiagnostics) -> String
-    {
+    private static func stats(_ node: borrowing Node, _ commandStats: CommandMonitoring) -> String {
         let metrics = node.context.metrics
         let counters = counters(node)
         func count(_ name: String) -> String {
@@ -169,7 +168,7 @@ enum InfoReport {
 
     /// Builds the commandstats section. `usec` is the time that clients waited for replicas, not
     /// CPU time.
-    private static func commands(_ commandStats: CommandDiagnostics) -> String {
+    private static func commands(_ commandStats: CommandMonitoring) -> String {
         var text = ""
         for (spec, usage) in zip(RESPCommandSpec.table, commandStats.usage) where usage.calls > 0 {
             let mean = Double(usage.totalMicroseconds * 100 / usage.calls) / 100

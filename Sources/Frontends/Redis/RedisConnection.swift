@@ -22,7 +22,7 @@ package final class RedisConnection {
     package var localAddress = ""
     private let started: Instant
     /// Command statistics, shared by all Redis clients of the node.
-    let commandStats: CommandDiagnostics
+    let commandStats: CommandMonitoring
     /// Index in `RESPCommandSpec.table` of the most recent command, for CLIENT LIST.
     @exclusivity(unchecked) private var lastCommand = 0
     @exclusivity(unchecked) var state = ClientState() { didSet { updateDispatchPath() } }
@@ -94,7 +94,7 @@ package final class RedisConnection {
     package static let maxInputSize = RESPLimits().maxCommandLength + 1 << 16
 
     package init(
-        id: UInt64, address: String, limits: NodeLimits, commandStats: CommandDiagnostics,
+        id: UInt64, address: String, limits: NodeLimits, commandStats: CommandMonitoring,
         now: MonotonicAndWallTime
     ) {
         self.id = id

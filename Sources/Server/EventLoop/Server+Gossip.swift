@@ -52,7 +52,7 @@ extension Server {
         }
     }
 
-    func perform(_ effect: KeyringEffect) {
+    func perform(_ effect: KeyVaultRequest) {
         guard let vault else { return }
         let before = vault.ring
         if let event = vault.perform(effect) { node.handle(.keyring(event), at: now) }

@@ -13,7 +13,7 @@ extension RecordView {
 }
 
 extension HybridTimestamp {
-    /// Returns how far the purge horizon (the time up to which tombstones may be purged) must
+    /// Returns how far the stable point (the time up to which tombstones may be purged) must
     /// advance before a tombstone with this timestamp and expiry can be purged.
     static func minPurgeHorizon(_ clock: HybridTimestamp, _ expiry: Int64) -> HybridTimestamp {
         max(clock, HybridTimestamp(WallTime(milliseconds: expiry)))
@@ -49,7 +49,7 @@ extension RecordStore {
         removeAll(in: partition) { $0.clock <= limit }
     }
 
-    /// Returns a lower bound on how far the purge horizon (the time up to which tombstones may be
+    /// Returns a lower bound on how far the stable point (the time up to which tombstones may be
     /// purged) must advance to free any tombstone of the partition; nil if it has no tombstones.
     package func earliestPurge(in partition: Partition) -> HybridTimestamp? {
         let state = partitions[Int(partition.number)]

@@ -86,14 +86,14 @@ struct ClusterBench {
 
     private func report(_ results: [ClusterBenchResult]) {
         guard !values.toggle("json") else {
-            return console.output.write(ClusterBenchReport.json(results))
+            return console.output.write(ClusterBenchFormatter.json(results))
         }
         console.printMessage(
             "\(values.integer("clients")) concurrent requests,"
                 + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
                 + " consistency \(workload.level?.rawValue ?? "default"), median of"
                 + " \(values.integer("rounds")) × \(values.integer("seconds")) s")
-        console.output.write(ClusterBenchReport.table(results))
+        console.output.write(ClusterBenchFormatter.table(results))
     }
 }
 
@@ -196,7 +196,7 @@ struct ClusterBenchWorkload: Sendable {
 }
 
 /// Formats cluster benchmark results, comparing proxy and direct routing.
-enum ClusterBenchReport {
+enum ClusterBenchFormatter {
     private static let columns = [
         "test", "mode", "ops/s", "p50 µs", "p95 µs", "p99 µs", "max µs", "p95 vs proxy",
         "misses", "errors", "wrong",

@@ -14,7 +14,7 @@ struct RedisCommandContext {
     var id: UInt64 { connection.id }
 
     /// Command statistics, the slow log and monitors, shared by all Redis clients of the node.
-    var commandStats: CommandDiagnostics { connection.commandStats }
+    var commandStats: CommandMonitoring { connection.commandStats }
 
     /// Accessed in place, so that queueing a command after MULTI does not copy the queue.
     var state: ClientState {

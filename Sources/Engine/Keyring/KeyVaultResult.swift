@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 
-/// The result of a `KeyringEffect`, reported to the node by the runtime, which holds the secret
+/// The result of a `KeyVaultRequest`, reported to the node by the runtime, which holds the secret
 /// keys.
-package enum KeyringEvent {
+package enum KeyVaultResult {
     /// An operator's keyring change; nil if no key of this node decrypts it.
     case changeDecrypted(KeyringChange?, RequestID)
     /// A peer's decrypted keyring; nil if decryption failed. The `KeyVault` holds its secret keys
@@ -13,7 +13,7 @@ package enum KeyringEvent {
 }
 
 /// A request from the node to the runtime's `KeyVault`, for operations that need the secret keys.
-package enum KeyringEffect {
+package enum KeyVaultRequest {
     case decryptChange([UInt8], RequestID)
     case decryptOffer([UInt8], from: NodeID, request: UInt64)
     /// Encrypts the current keyring and its secret keys with the given key.

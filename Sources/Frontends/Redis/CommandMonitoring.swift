@@ -46,7 +46,7 @@ struct TimedCommand {
 ///
 /// Latency is the time that a client waits for its reply from the replicas. A command that the node
 /// replies to immediately is counted but not timed.
-package final class CommandDiagnostics {
+package final class CommandMonitoring {
     /// The settings that CONFIG SET can change.
     struct Settings {
         /// `slowlog-log-slower-than` in microseconds. A negative value disables the slow log; 0
@@ -182,7 +182,7 @@ package final class CommandDiagnostics {
     private static let maxArgumentLength = 1024
 }
 
-extension CommandDiagnostics.Usage {
+extension CommandMonitoring.Usage {
     mutating func record(_ microseconds: UInt64) {
         timedCalls &+= 1
         totalMicroseconds &+= microseconds
