@@ -16,6 +16,8 @@ extension RecordStore {
         let size = Self.size(ofBatch: records)
         precondition(size <= Self.maxBatchSize, "a batch of \(size) bytes fits into no segment")
         if configuration.evictsOrSpills { evictInProportion(to: size) }
+        // Compaction can change stored records, so it runs before they are compared.
+        if !admits(size, freeing: 0, isTombstone: false) { compactUnderPressure(for: size) }
         var replaced = 0
         for record in records {
             let (stored, limit) = record.withSource { source in
@@ -28,7 +30,6 @@ extension RecordStore {
         }
         let isDelete = records.allSatisfy { $0.kind == .tombstone }
         guard admits(size, freeing: replaced, isTombstone: isDelete) else {
-            compactUnderPressure(for: size)
             rejectedMerges += 1
             return .overloaded
         }
