@@ -20,7 +20,7 @@ struct AtomicCommandCoordinator {
     /// was applied to that command's key in `forwarded`.
     var outcomeQueries: [UInt64: UInt64] = [:]
     var orphanChunks = OrphanChunkCollector()
-    var pinnedChunks = PinnedChunks()
+    var pinnedChunks = PinnedCollectionChunks()
 
     /// Whether any command or transaction is in flight, not counting blocked commands such as
     /// BLPOP.

@@ -24,8 +24,9 @@ extension WritePath {
         }
     }
 
-    /// The local replica's reply to a write that this node has put off storing until other replicas
-    /// accept it; nil if the local replica could still accept the write.
+    /// The local replica's reply to a deferred write, which this node stores only after other
+    /// replicas accept it: an ack if read repair already stored it, or a rejection if it is now too
+    /// old. Nil if the outcome is still open or the write is not deferred.
     private func localReply(
         to write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> WriteCoordinator.Reply? {

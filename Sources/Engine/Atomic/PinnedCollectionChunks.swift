@@ -6,7 +6,7 @@ import GrepvineDistCore
 ///
 /// Without pins, a collection whose last chunk is replaced faster than a client reads all pages
 /// could never be read. A pinned chunk that its collection drops is left to the orphan collector.
-struct PinnedChunks {
+struct PinnedCollectionChunks {
     /// How long a client has to read the remaining pages after the first one.
     static let duration = Duration.seconds(10)
 
