@@ -360,7 +360,7 @@ enum TimerEvent {
     case flush(UInt64)
     case pubSub(UInt64)
     case pull(UInt64)
-    case fetch(ExchangeID)
+    case fetch(AntiEntropyExchangeID)
     case grepStream(UInt64)
     case deferredSearch(UInt64)
     case localSearch(UInt64)

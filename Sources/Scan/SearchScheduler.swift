@@ -243,7 +243,7 @@ extension SearchScheduler {
     }
 
     /// Returns an empty progress report for each search that shares the scan and has flow control
-    /// credit for another batch.
+    /// credit for another batch. Each report spends one credit.
     private mutating func progressReports(_ scanID: UInt64) -> [SearchResultBatch] {
         (scans[scanID].map(waiting) ?? []).map {
             spendCredit($0)

@@ -56,10 +56,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         MessageKind(
             name: "outcomeQuery",
             samples: [nil, version].map {
-                OutcomeQuery(requestID: 7, forwardedAt: version.clock, version: $0, key: record.key)
-                    .encoded()
+                ForwardedCommandOutcomeQuery(
+                    requestID: 7, forwardedAt: version.clock, version: $0, key: record.key
+                )
+                .encoded()
             }
-        ) { OutcomeQuery(decoding: $0)?.encoded() },
+        ) { ForwardedCommandOutcomeQuery(decoding: $0)?.encoded() },
         MessageKind(
             name: "outcomeReply",
             samples: [

@@ -58,7 +58,7 @@ extension AntiEntropy {
         of partitions: [Partition], with peer: NodeID, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        let id = ExchangeID(peer: peer, number: context.nextID())
+        let id = AntiEntropyExchangeID(peer: peer, number: context.nextID())
         let salt = random.next()
         let limit = HybridTimestamp(
             context.now.wall + (.zero - context.configuration.repair.gracePeriod))
@@ -96,7 +96,7 @@ extension AntiEntropy {
 
     /// Sends a message of an exchange and adds its size to the metrics.
     func send<Message: DecodablePeerMessage>(
-        _ message: Message, in id: ExchangeID, _ context: inout NodeContext
+        _ message: Message, in id: AntiEntropyExchangeID, _ context: inout NodeContext
     ) {
         let body = message.encoded()
         context.metrics.antiEntropy.sketchedBytes += UInt64(FrameHeader.size + body.count)
@@ -109,7 +109,7 @@ extension AntiEntropy {
         _ message: SketchMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let id = ExchangeID(peer: peer, number: request)
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
         let reply: SketchReplyMessage
         switch message {
         case .open(let opening): reply = openExchange(opening, id, &context, &replica)
@@ -119,7 +119,8 @@ extension AntiEntropy {
     }
 
     private mutating func openExchange(
-        _ opening: SketchMessage.OpenRequest, _ id: ExchangeID, _ context: inout NodeContext,
+        _ opening: SketchMessage.OpenRequest, _ id: AntiEntropyExchangeID,
+        _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) -> SketchReplyMessage {
         guard snapshots.count < Self.maxSnapshots, snapshots[id] == nil else {
@@ -174,7 +175,7 @@ extension AntiEntropy {
     }
 
     private mutating func continueExchange(
-        after count: Int, _ id: ExchangeID, _ context: inout NodeContext
+        after count: Int, _ id: AntiEntropyExchangeID, _ context: inout NodeContext
     ) -> SketchReplyMessage {
         guard let snapshot = snapshots[id], count <= snapshot.sentSymbols else {
             return .unavailable
@@ -186,7 +187,7 @@ extension AntiEntropy {
     /// Returns the next coded symbols of the sketch from which the peer decodes which records
     /// differ, or the full list of record IDs if that is smaller.
     private mutating func nextSymbols(
-        after count: Int, theirs: Int, expected: Int, _ id: ExchangeID,
+        after count: Int, theirs: Int, expected: Int, _ id: AntiEntropyExchangeID,
         _ context: inout NodeContext
     ) -> SketchReplyMessage {
         guard let index = snapshots.index(forKey: id) else { return .unavailable }
@@ -207,7 +208,7 @@ extension AntiEntropy {
         _ message: SketchReplyMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let id = ExchangeID(peer: peer, number: request)
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard var exchange = exchanges[id], var decoder = exchange.decoder else { return }
         extendDeadlines(id, &context)
         if message == .equal {
@@ -239,7 +240,7 @@ extension AntiEntropy {
     /// Starts the record transfer once the set difference is known: offers the peer the entries
     /// that it lacks, and fetches the entries that this node lacks.
     private mutating func startTransfer(
-        _ id: ExchangeID, ours: [UInt64], theirs: [UInt64], _ context: inout NodeContext,
+        _ id: AntiEntropyExchangeID, ours: [UInt64], theirs: [UInt64], _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         context.metrics.antiEntropy.differences += UInt64(ours.count + theirs.count)
@@ -267,7 +268,7 @@ extension AntiEntropy {
 
     /// Planted bug: deletes local records because the peer lacks them.
     private mutating func deleteMissingOnPeer(
-        _ entryIDs: [UInt64], _ id: ExchangeID, _ replica: inout LocalReplica
+        _ entryIDs: [UInt64], _ id: AntiEntropyExchangeID, _ replica: inout LocalReplica
     ) {
         guard let snapshot = snapshots[id] else { return }
         for entry in entryIDs.compactMap({ snapshot.entry(withID: $0) }) {
@@ -280,7 +281,7 @@ extension AntiEntropy {
 
     /// Ends an exchange that this node initiated, whether or not it succeeded.
     mutating func finish(
-        _ id: ExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let exchange = exchanges.removeValue(forKey: id) else { return }
         snapshots[id] = nil
@@ -309,7 +310,7 @@ extension AntiEntropy {
     }
 
     /// Extends the deadlines of an exchange that has made progress.
-    mutating func extendDeadlines(_ id: ExchangeID, _ context: inout NodeContext) {
+    mutating func extendDeadlines(_ id: AntiEntropyExchangeID, _ context: inout NodeContext) {
         let deadline = context.now.instant + context.timeouts.operation
         exchanges[id]?.deadline = deadline
         fetches[id]?.deadline = deadline

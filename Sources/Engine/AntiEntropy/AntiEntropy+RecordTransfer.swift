@@ -6,7 +6,7 @@ import GrepvineTransport
 /// requests a page only after merging the previous one, and within the bandwidth limit (rule A2).
 extension AntiEntropy {
     mutating func fetch(
-        _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: ExchangeID,
+        _ entryIDs: [UInt64], of partitions: PartitionSet, _ id: AntiEntropyExchangeID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         fetches[id] = AntiEntropyFetch(
@@ -17,7 +17,7 @@ extension AntiEntropy {
 
     /// Requests the next page as soon as the bandwidth limit allows.
     private mutating func fetchMore(
-        isFirst: Bool, _ id: ExchangeID, _ context: inout NodeContext,
+        isFirst: Bool, _ id: AntiEntropyExchangeID, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
         fetches[id]?.startsNewBatch = isFirst
@@ -29,7 +29,7 @@ extension AntiEntropy {
     }
 
     mutating func resumeFetch(
-        _ id: ExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let fetch = fetches[id], fetch.isRateLimited else { return }
         guard rateLimiter.readyAt <= context.now.instant else {
@@ -39,7 +39,7 @@ extension AntiEntropy {
     }
 
     private mutating func sendFetch(
-        _ id: ExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard var fetch = fetches[id] else { return }
         var message = AntiEntropyFetchMessage.next
@@ -62,7 +62,7 @@ extension AntiEntropy {
         _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        let id = ExchangeID(peer: peer, number: request)
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard let snapshot = snapshots[id], fetches[id] == nil,
             exchanges[id] == nil, !message.entryIDs.isEmpty
         else { return }
@@ -75,7 +75,7 @@ extension AntiEntropy {
         _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        let id = ExchangeID(peer: peer, number: request)
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
         switch message {
         case .done:
             snapshots[id] = nil
@@ -101,7 +101,8 @@ extension AntiEntropy {
     }
 
     private mutating func sendPage(
-        _ status: AntiEntropyFetchReplyMessage.Status, _ records: [UInt8], _ id: ExchangeID,
+        _ status: AntiEntropyFetchReplyMessage.Status, _ records: [UInt8],
+        _ id: AntiEntropyExchangeID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         context.metrics.antiEntropy.sentBytes += UInt64(records.count)
@@ -113,7 +114,7 @@ extension AntiEntropy {
     /// Encodes one page of the requested records that still exist. The first record is included
     /// even if it exceeds the page size.
     private mutating func nextPage(
-        _ id: ExchangeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> [UInt8] {
         var records: [UInt8] = []
         guard let salt = snapshots[id]?.salt else { return records }
@@ -146,7 +147,7 @@ extension AntiEntropy {
         _ body: UnsafeRawBufferPointer, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let id = ExchangeID(peer: peer, number: request)
+        let id = AntiEntropyExchangeID(peer: peer, number: request)
         guard let fetch = fetches[id], !fetch.isRateLimited,
             let (message, records) = AntiEntropyFetchReplyMessage.decode(body)
         else { return }
@@ -174,7 +175,7 @@ extension AntiEntropy {
     }
 
     private mutating func endFetch(
-        _ id: ExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         let result = fetches.removeValue(forKey: id)?.result ?? .unchanged
         guard exchanges[id] != nil else {
@@ -188,7 +189,7 @@ extension AntiEntropy {
     }
 
     private mutating func finishIfDone(
-        _ id: ExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+        _ id: AntiEntropyExchangeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let exchange = exchanges[id], exchange.decoder == nil, !exchange.isFetching,
             !exchange.isOffering

@@ -9,9 +9,9 @@ struct AntiEntropy {
     /// active.
     var lastServed: Instant?
     var peerStates: [NodeID: AntiEntropyPeerState] = [:]
-    var exchanges: [ExchangeID: AntiEntropyExchange] = [:]
-    var snapshots: [ExchangeID: ExchangeSnapshot] = [:]
-    var fetches: [ExchangeID: AntiEntropyFetch] = [:]
+    var exchanges: [AntiEntropyExchangeID: AntiEntropyExchange] = [:]
+    var snapshots: [AntiEntropyExchangeID: ExchangeSnapshot] = [:]
+    var fetches: [AntiEntropyExchangeID: AntiEntropyFetch] = [:]
     /// For each owner that seems to have missed writes, the affected partitions that this node does
     /// not own and has not yet reported to their other owners.
     var unreportedLag: [NodeID: PartitionSet] = [:]
@@ -63,13 +63,13 @@ struct AntiEntropy {
         peerStates.filter { $0.value.deadline <= now }.keys.sorted()
     }
 
-    func isSnapshotExpired(_ id: ExchangeID, _ now: Instant) -> Bool {
+    func isSnapshotExpired(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
         snapshots[id].map { $0.deadline <= now } ?? false
     }
 
     /// Whether a fetch has timed out waiting for a reply. A fetch that is rate-limited does not
     /// time out.
-    func isFetchOverdue(_ id: ExchangeID, _ now: Instant) -> Bool {
+    func isFetchOverdue(_ id: AntiEntropyExchangeID, _ now: Instant) -> Bool {
         fetches[id].map { !$0.isRateLimited && $0.deadline <= now } ?? false
     }
 

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Identifies an anti-entropy exchange by the peer and the request ID that the initiator chose.
-struct ExchangeID: Hashable, Comparable {
+struct AntiEntropyExchangeID: Hashable, Comparable {
     let peer: NodeID
     let number: UInt64
 

@@ -53,7 +53,7 @@ extension AtomicCommandCoordinator {
         _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let pending = forwarded[requestID], let recovery = pending.recovery else { return }
-        let message = OutcomeQuery(
+        let message = ForwardedCommandOutcomeQuery(
             requestID: requestID, forwardedAt: pending.forwardedAt, version: recovery.version,
             key: pending.key)
         for owner in context.topology?.owners(of: Partition(of: pending.key)) ?? []

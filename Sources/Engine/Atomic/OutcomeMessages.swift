@@ -6,7 +6,7 @@ import GrepvineTransport
 ///
 /// The body holds the command's request ID (8 bytes), `forwardedAt` (8), `version` or zeroes (16),
 /// and the key.
-struct OutcomeQuery: DecodablePeerMessage, Equatable {
+struct ForwardedCommandOutcomeQuery: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.outcomeQuery
 
     var requestID: UInt64
@@ -52,7 +52,7 @@ struct OutcomeQuery: DecodablePeerMessage, Equatable {
     }
 }
 
-/// `outcomeReply`: a replica's reply to an `OutcomeQuery`.
+/// `outcomeReply`: a replica's reply to an `ForwardedCommandOutcomeQuery`.
 ///
 /// The body holds a code (8 bytes). For `accepted`, the version (16) follows, and then the
 /// command's response if the replica has it.

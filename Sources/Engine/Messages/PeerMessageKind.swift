@@ -138,7 +138,7 @@ extension PeerMessageKind {
         case .subscribersReply: SubscribersReplyMessage.self
         case .readBatch: ReadBatchMessage.self
         case .readBatchReply: ReadBatchReplyMessage.self
-        case .outcomeQuery: OutcomeQuery.self
+        case .outcomeQuery: ForwardedCommandOutcomeQuery.self
         case .outcomeReply: OutcomeReply.self
         }
     }

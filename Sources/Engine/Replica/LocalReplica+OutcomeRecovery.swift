@@ -5,7 +5,7 @@ import GrepvineStorage
 /// applied after its proposer failed to reply.
 extension LocalReplica {
     mutating func handleOutcomeQuery(
-        _ message: OutcomeQuery, for peer: NodeID, _ context: borrowing NodeContext
+        _ message: ForwardedCommandOutcomeQuery, for peer: NodeID, _ context: borrowing NodeContext
     ) -> OutcomeReply {
         let id = ForwardedCommandID(node: peer, requestID: message.requestID)
         let partition = Partition(of: message.key)

@@ -130,8 +130,8 @@ package struct RPCSession {
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
         }
         let isWaiting = coldValueWait.begin(node.replica.store.nonResidentValues(of: keys))
-        // No value has to be loaded from disk, so the caller handles the first checked frame now
-        // and it no longer counts as upcoming.
+        // Nothing has to be loaded from disk, so the caller handles the current frame now. Remove
+        // it from the count of frames that were already checked for values on disk.
         if !isWaiting { checkedFrames -= 1 }
         return isWaiting
     }

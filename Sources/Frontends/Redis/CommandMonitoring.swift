@@ -3,7 +3,7 @@ import GrepvineTransport
 
 /// The start time and abbreviated arguments of a command in flight, for SLOWLOG and the latency
 /// statistics. Every command that waits has one, so it does not allocate.
-struct TimedCommand {
+struct CommandLatencyTimer {
     /// The command's index in `RESPCommandSpec.table`.
     let spec: Int
     let startedAt: Instant
@@ -72,7 +72,7 @@ package final class CommandMonitoring {
         let id: UInt64
         let time: WallTime
         let microseconds: Int64
-        let command: TimedCommand
+        let command: CommandLatencyTimer
         let address: String
         let name: String
     }
@@ -104,7 +104,7 @@ package final class CommandMonitoring {
     func recordCall(_ spec: Int) { usage[spec].calls &+= 1 }
 
     func recordReply(
-        _ command: TimedCommand, for session: RedisConnection, now: MonotonicAndWallTime
+        _ command: CommandLatencyTimer, for session: RedisConnection, now: MonotonicAndWallTime
     ) {
         let microseconds = max(0, now.instant.nanoseconds - command.startedAt.nanoseconds) / 1000
         usage[command.spec].record(UInt64(microseconds))

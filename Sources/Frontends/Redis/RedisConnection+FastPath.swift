@@ -123,7 +123,8 @@ extension RedisConnection {
         _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: inout Node
     ) {
         recordCall(number)
-        let timed = TimedCommand(number, decoder.arguments(of: command), at: lastInputTime.instant)
+        let timed = CommandLatencyTimer(
+            number, decoder.arguments(of: command), at: lastInputTime.instant)
         queue.append(format, state.version, size: size, of: timed)
     }
 }

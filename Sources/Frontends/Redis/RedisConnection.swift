@@ -330,7 +330,7 @@ package final class RedisConnection {
         }
         spec.handler(RedisCommandContext(self), arguments, &node, &output)
         if !queue.isEmpty {
-            queue.attach(TimedCommand(spec.number, arguments, at: node.now.instant))
+            queue.attach(CommandLatencyTimer(spec.number, arguments, at: node.now.instant))
         }
         if pendingCommand != nil {
             pendingCommand?.argumentRanges = arguments.savedRanges

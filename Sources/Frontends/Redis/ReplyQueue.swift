@@ -19,7 +19,7 @@ struct ReplyQueue {
         var size: Int
         var result: PartResult?
         /// Timing information for the command, set only on the entry for its last request.
-        var command: TimedCommand?
+        var command: CommandLatencyTimer?
         /// True if the reply is discarded (CLIENT REPLY).
         var isSuppressed = false
     }
@@ -78,7 +78,7 @@ struct ReplyQueue {
     /// Appends a command that makes a single request and is waiting for its result.
     @inline(__always)
     mutating func append(
-        _ format: ReplyFormat, _ version: RESPVersion, size: Int, of command: TimedCommand
+        _ format: ReplyFormat, _ version: RESPVersion, size: Int, of command: CommandLatencyTimer
     ) {
         append(Part(format: format, version: version, isLast: true, size: size, command: command))
     }
@@ -92,7 +92,7 @@ struct ReplyQueue {
 
     /// Attaches timing information to the newest queued request if it is still waiting for its
     /// result.
-    mutating func attach(_ command: TimedCommand) {
+    mutating func attach(_ command: CommandLatencyTimer) {
         let last = parts.count - 1
         if case .none = parts[last].result { parts[last].command = command }
     }
@@ -123,7 +123,7 @@ struct ReplyQueue {
     /// can write its reply directly. Returns nil if the result must go through the queue.
     @inline(__always)
     mutating func removeIfOldest(_ number: UInt64) -> (
-        version: RESPVersion, command: TimedCommand?
+        version: RESPVersion, command: CommandLatencyTimer?
     )? {
         guard number == headNumber, !isEmpty, !isReady, !parts[head].isSuppressed else {
             return nil

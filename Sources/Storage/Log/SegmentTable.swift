@@ -386,9 +386,9 @@ extension SegmentTable {
     /// The serial number that the next segment will get.
     var nextSerial: UInt64 { lastSerial + 1 }
 
-    /// Spills a sealed segment to disk and releases its memory. The index must refer to its records
-    /// only through stubs. Returns false if the segment has unpersisted bytes or the log cannot map
-    /// it.
+    /// Releases a sealed segment's memory, so that its records are read from disk. The index must
+    /// hold only their stubs (in-memory pointers to the copies on disk). Returns false if the
+    /// segment is not fully persisted or its log file cannot be memory-mapped.
     mutating func spill(_ number: Int) -> Bool {
         let state = states[number]
         guard let segmentLog, let segment = state.segment, !state.isOpen,
