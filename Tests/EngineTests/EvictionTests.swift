@@ -26,7 +26,7 @@ struct EvictionTests {
     /// Delivers an eviction notice for `key` from `peer`, which need not own the partition.
     private func sendEvictionNotice(_ key: Key, _ version: Version, from peer: NodeID) -> Bool {
         var bytes: [UInt8] = []
-        key.bytes.withUnsafeBytes { EvictionNotice.append($0, version, to: &bytes) }
+        key.bytes.withUnsafeBytes { PeerEvictionNotice.append($0, version, to: &bytes) }
         return bytes.withUnsafeBytes { bytes in
             test.node.withReplica { $0.handleEvict(bytes, from: peer, &$1) }
         }
@@ -89,7 +89,7 @@ struct EvictionTests {
         let rejected = try #require(copy(old))
         #expect(rejected.accepted == 0 && rejected.isComplete)
         let notice = rejected.evictionNotices.withUnsafeBytes {
-            EvictionNotice.first(of: $0)?.version
+            PeerEvictionNotice.first(of: $0)?.version
         }
         #expect(notice == old.version)
         #expect(metric("evicted_copies_total") == 1)

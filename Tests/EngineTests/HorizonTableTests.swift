@@ -58,8 +58,8 @@ private struct AdmissionCase: Sendable, CustomTestStringConvertible {
 struct HorizonTableTests {
     private let partition = Partition(number: 7)
 
-    private func table(_ horizon: PurgeHorizon) -> HorizonTable {
-        var table = HorizonTable()
+    private func table(_ horizon: PurgeHorizon) -> PurgeHorizonTable {
+        var table = PurgeHorizonTable()
         table.reset(partition, above: horizon.stable)
         table.raise(partition, to: horizon.limit)
         return table
@@ -80,7 +80,7 @@ struct HorizonTableTests {
 
     @Test("a purge horizon never decreases (T2)")
     func rises() {
-        var table = HorizonTable()
+        var table = PurgeHorizonTable()
         table.raise(partition, to: clock(9))
         table.raise(partition, to: clock(4))
         #expect(table[partition] == horizon(9, 0))
@@ -92,7 +92,7 @@ struct HorizonTableTests {
 
     @Test("an owner marks a horizon stable only after joining a round that covers it (T4)")
     func marksStable() {
-        var table = HorizonTable()
+        var table = PurgeHorizonTable()
         var isStable = table.markStable(partition, upTo: clock(5))
         #expect(!isStable)
         table.raise(partition, to: clock(8))
@@ -116,7 +116,7 @@ struct HorizonTableTests {
         let limit = clock(5).partialLimit(round: 70_000)
         #expect(!limit.isFullRoundLimit && limit.wall == clock(5).wall && clock(5).isFullRoundLimit)
         #expect(!clock(5).partialLimit(round: 0xffff).isFullRoundLimit)
-        var table = HorizonTable()
+        var table = PurgeHorizonTable()
         // The owner joined other rounds with higher limits.
         table.joinRound(partition, upTo: clock(9))
         table.joinRound(partition, upTo: clock(6).partialLimit(round: 3))
@@ -133,7 +133,7 @@ struct HorizonTableTests {
 
     @Test("a reset cancels the owner's participation in earlier rounds (T5)")
     func forgets() {
-        var table = HorizonTable()
+        var table = PurgeHorizonTable()
         table.joinRound(partition, upTo: clock(9))
         table.reset(partition, above: clock(4).partialLimit(round: 1))
         let isStable = table.markStable(partition, upTo: clock(8))

@@ -24,9 +24,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let horizon = PurgeHorizon(
         limit: version.clock, stable: HybridTimestamp(rawValue: 5))
-    private static let noHorizons = HorizonList([], in: HorizonTable())
+    private static let noHorizons = HorizonList([], in: PurgeHorizonTable())
     private static let horizons: HorizonList = {
-        var table = HorizonTable()
+        var table = PurgeHorizonTable()
         for partition in partitions.elements { table.raise(partition, to: version.clock) }
         table.reset(Partition(number: 64), above: HybridTimestamp(rawValue: 7))
         return HorizonList(partitions.elements + [Partition(number: 5)], in: table)
@@ -111,7 +111,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
     private static func notices(_ keys: [Key]) -> [UInt8] {
         var bytes: [UInt8] = []
         for key in keys {
-            key.bytes.withUnsafeBytes { EvictionNotice.append($0, version, to: &bytes) }
+            key.bytes.withUnsafeBytes { PeerEvictionNotice.append($0, version, to: &bytes) }
         }
         return bytes
     }
@@ -240,8 +240,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             var rest = bytes
             var reencoded: [UInt8] = []
             while !rest.isEmpty {
-                guard let (key, version, size) = EvictionNotice.first(of: rest) else { return nil }
-                EvictionNotice.append(key, version, to: &reencoded)
+                guard let (key, version, size) = PeerEvictionNotice.first(of: rest) else {
+                    return nil
+                }
+                PeerEvictionNotice.append(key, version, to: &reencoded)
                 rest = UnsafeRawBufferPointer(rebasing: rest[size...])
             }
             return reencoded

@@ -15,7 +15,7 @@ struct PendingRead {
         /// A SET that reads first, to preserve the key's expiry or to choose a version above the
         /// stored one.
         case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
-        /// The read of a Paxos round of atomic commands on the key.
+        /// The read phase of a Paxos round that runs atomic commands on the key.
         case atomic
         /// A transaction's read. If it carries the ID of the transaction's commit record, it also
         /// locks the key against other writers (an intent) until the transaction is resolved.

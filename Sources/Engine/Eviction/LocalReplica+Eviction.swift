@@ -14,7 +14,7 @@ extension LocalReplica {
         var batches: [NodeID: [UInt8]] = [:]
         takeEvictionNotices().withUnsafeBytes { bytes in
             var remaining = bytes
-            while let (key, _, size) = EvictionNotice.first(of: remaining) {
+            while let (key, _, size) = PeerEvictionNotice.first(of: remaining) {
                 for owner in context.topology?.owners(of: Slot(of: key.bytes).partition) ?? []
                 where owner != context.id {
                     batches[owner, default: []] += remaining.prefix(size)
@@ -27,14 +27,14 @@ extension LocalReplica {
         }
     }
 
-    /// Applies the `EvictionNotice`s that another owner sent. Returns false at the first malformed
-    /// notice; the notices before it remain applied.
+    /// Applies the `PeerEvictionNotice`s that another owner sent. Returns false at the first
+    /// malformed notice; the notices before it remain applied.
     mutating func handleEvict(
         _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext
     ) -> Bool {
         var remaining = body
         while !remaining.isEmpty {
-            guard let (key, version, size) = EvictionNotice.first(of: remaining) else {
+            guard let (key, version, size) = PeerEvictionNotice.first(of: remaining) else {
                 return false
             }
             let partition = Slot(of: key.bytes).partition
@@ -52,7 +52,7 @@ extension LocalReplica {
 }
 
 /// Notifies an owner of the versions that the sender has evicted. The body is a sequence of
-/// `EvictionNotice`s.
+/// `PeerEvictionNotice`s.
 enum EvictMessage: PeerMessage {
     static let kind = PeerMessageKind.evict
 

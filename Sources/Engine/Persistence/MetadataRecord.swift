@@ -5,7 +5,7 @@ import GrepvineDistCore
 /// still in effect.
 enum MetadataRecord: Hashable {
     /// The purge horizon of a partition (rules T2–T4).
-    case horizon(HorizonTable.Entry)
+    case horizon(PurgeHorizonTable.Entry)
     /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
     /// command or transaction ends (rule C2).
     case promise(Version, Key, transaction: CommitRecord.ID?)
@@ -54,7 +54,7 @@ enum MetadataRecord: Hashable {
                 reader.remaining == 0
             else { return nil }
             self = .horizon(
-                HorizonTable.Entry(
+                PurgeHorizonTable.Entry(
                     partition, horizon: horizon, reportedUpTo: HybridTimestamp(rawValue: vouched),
                     lastPartialRound: HybridTimestamp(rawValue: joined)))
         case 2:

@@ -37,7 +37,7 @@ extension PersistenceState {
     /// peer.
     mutating func restore(
         _ persisted: PersistedLogContents, _ store: inout RecordStore,
-        _ horizons: inout HorizonTable,
+        _ horizons: inout PurgeHorizonTable,
         _ promises: inout PaxosPromises, _ context: inout NodeContext
     ) {
         var loaded = SegmentRestoreResult()
@@ -115,7 +115,7 @@ extension PersistenceState {
 
     private mutating func restore(
         _ record: MetadataRecord, _ latest: HybridTimestamp, _ store: inout RecordStore,
-        _ horizons: inout HorizonTable, _ promises: inout PaxosPromises,
+        _ horizons: inout PurgeHorizonTable, _ promises: inout PaxosPromises,
         _ context: inout NodeContext
     ) {
         switch record {
@@ -152,7 +152,7 @@ extension PersistenceState {
 
     /// Appends to the write-ahead log a marker that values have been evicted (once), and the purge
     /// horizons that have changed.
-    mutating func appendChanges(of horizons: inout HorizonTable, to store: inout RecordStore) {
+    mutating func appendChanges(of horizons: inout PurgeHorizonTable, to store: inout RecordStore) {
         if hasUnloggedEvictions(store) { hasLoggedEvictions = append(.evictions, to: &store) }
         guard !horizons.unpersisted.isEmpty else { return }
         let changed = horizons.unpersisted.filter { resets[$0] == nil }
@@ -198,7 +198,7 @@ extension PersistenceState {
     }
 
     mutating func takeCheckpoint(
-        of store: borrowing RecordStore, _ horizons: HorizonTable, _ promises: PaxosPromises,
+        of store: borrowing RecordStore, _ horizons: PurgeHorizonTable, _ promises: PaxosPromises,
         isComplete: Bool, _ context: borrowing NodeContext
     ) -> Checkpoint {
         var records = horizons.entries.map { MetadataRecord.horizon($0) }

@@ -10,7 +10,7 @@ import GrepvineTransport
 package struct LocalReplica: ~Copyable {
     package private(set) var store: RecordStore
     /// The purge horizon of each partition (rules T2–T4).
-    private(set) var horizons = HorizonTable()
+    private(set) var horizons = PurgeHorizonTable()
     /// The Paxos promises that this replica has made (rule C2).
     private(set) var promises = PaxosPromises()
     private(set) var persistence = PersistenceState()
@@ -152,7 +152,7 @@ extension LocalReplica {
         case .conflictingValue: reportVersionReuse(record, &context)
         case .evicted:
             context.metrics.evictedCopies += 1
-            EvictionNotice.append(record.key, record.version, to: &merged.evictionNotices)
+            PeerEvictionNotice.append(record.key, record.version, to: &merged.evictionNotices)
         case .identical, .superseded: break
         }
     }
@@ -242,7 +242,7 @@ extension LocalReplica {
 
     /// Sets a partition's tombstone purge horizon as if it had been read from a checkpoint, without
     /// touching any record.
-    mutating func restoreHorizon(_ entry: HorizonTable.Entry) { horizons.restore(entry) }
+    mutating func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
 }
 
 // Promises.

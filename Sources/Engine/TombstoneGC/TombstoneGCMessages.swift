@@ -154,7 +154,7 @@ struct HorizonList: Equatable {
 
     init(_ partition: Partition, _ horizon: PurgeHorizon) { entries = [(partition, horizon)] }
 
-    init(_ partitions: some Sequence<Partition>, in table: HorizonTable) {
+    init(_ partitions: some Sequence<Partition>, in table: PurgeHorizonTable) {
         for partition in partitions where table[partition] != .none {
             entries.append((partition, table[partition]))
         }

@@ -10,11 +10,11 @@ struct MatchSpanFinder: Sendable {
     private struct Window {
         var range: Range<Int>
         /// The reverse DFA's state at the end of `range`.
-        var state: ReverseDFA.State
+        var state: ReverseReachabilityDFA.State
     }
 
     private let automaton: GlushkovNFA
-    private var dfa: ReverseDFA
+    private var dfa: ReverseReachabilityDFA
     /// The range of the line that was read last. `stateIDs` holds the state at each of its offsets,
     /// including its end.
     private var window = 0..<0
@@ -25,7 +25,7 @@ struct MatchSpanFinder: Sendable {
 
     init(_ automaton: GlushkovNFA) {
         self.automaton = automaton
-        dfa = ReverseDFA(automaton)
+        dfa = ReverseReachabilityDFA(automaton)
     }
 
     /// Returns the match ranges in the line `start..<end`, relative to `start`. The result is
@@ -74,7 +74,7 @@ struct MatchSpanFinder: Sendable {
     ) -> Bool {
         window = next.range
         if stateIDs.count <= window.count {
-            stateIDs = Array(repeating: ReverseDFA.none, count: 2 * window.count + 1)
+            stateIDs = Array(repeating: ReverseReachabilityDFA.none, count: 2 * window.count + 1)
         }
         return unsafe dfa.read(
             bytes, from: window.lowerBound, to: window.upperBound, next.state, into: &stateIDs,
@@ -105,7 +105,9 @@ struct MatchSpanFinder: Sendable {
         }
         // After an empty match the search resumes one byte later, possibly in the middle of a
         // multi-byte scalar, where only another empty match can occur.
-        while index < window.upperBound, stateIDs[index - window.lowerBound] == ReverseDFA.none {
+        while index < window.upperBound,
+            stateIDs[index - window.lowerBound] == ReverseReachabilityDFA.none
+        {
             if isEmptyMatch(after: .invalid, before: .invalid) { return index..<index }
             index += 1
         }
@@ -150,7 +152,9 @@ struct MatchSpanFinder: Sendable {
             of: automaton.startTransitions[before.rawValue][...], at: index)
         while target != GlushkovNFA.Transition.accept {
             guard unsafe loadNextWindow(at: index, of: bytes, &poller) else { return nil }
-            repeat { index += 1 } while stateIDs[index - window.lowerBound] == ReverseDFA.none
+            repeat {
+                index += 1
+            } while stateIDs[index - window.lowerBound] == ReverseReachabilityDFA.none
             target = chooseTransition(of: automaton.transitions(after: Int(target)), at: index)
         }
         return start..<index

@@ -34,7 +34,8 @@ struct EvictionScanState {
     var history: EvictionHistory
     /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
     var isDecider = [Bool](repeating: true, count: Partition.count)
-    /// Encoded `EvictionNotice`s waiting to be sent to the other owners; see `takeEvictionNotices`.
+    /// Encoded `PeerEvictionNotice`s waiting to be sent to the other owners; see
+    /// `takeEvictionNotices`.
     var pendingNotices: [UInt8] = []
     var notifiesOwners = false
 
@@ -57,12 +58,12 @@ struct EvictionScanState {
 
     mutating func queueNotice(_ key: UnsafeRawBufferPointer, _ version: Version) {
         guard notifiesOwners else { return }
-        EvictionNotice.append(key, version, to: &pendingNotices)
+        PeerEvictionNotice.append(key, version, to: &pendingNotices)
     }
 }
 
 /// The encoding of one eviction decision for other owners: timestamp, origin, key length and key.
-package enum EvictionNotice {
+package enum PeerEvictionNotice {
     static let headerSize = 18
 
     package static func append(

@@ -128,7 +128,7 @@ extension RecordStore {
         for partition in deciding { evictor.isDecider[Int(partition.number)] = true }
     }
 
-    /// Returns the eviction decisions since the last call, as concatenated `EvictionNotice`s.
+    /// Returns the eviction decisions since the last call, as concatenated `PeerEvictionNotice`s.
     package mutating func takeEvictionNotices() -> [UInt8] {
         guard !evictor.pendingNotices.isEmpty else { return [] }
         defer { evictor.pendingNotices = [] }

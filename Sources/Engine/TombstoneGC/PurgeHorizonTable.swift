@@ -35,7 +35,7 @@ extension HybridTimestamp {
 
 /// The purge horizons of all partitions on one node. They share the lifetime of the records: a node
 /// that loses its data also loses its horizons.
-package struct HorizonTable: Sendable {
+package struct PurgeHorizonTable: Sendable {
     private var horizons = [PurgeHorizon](repeating: .none, count: Partition.count)
     /// Per partition, the highest timestamp up to which this node, while in sync, has reported its
     /// data to a GC round of all owners. An agreement to purge up to that timestamp therefore

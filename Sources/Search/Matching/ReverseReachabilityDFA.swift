@@ -4,7 +4,7 @@
 ///
 /// States are built on demand and the cache is bounded. States built while the cache is full are
 /// valid only for the current window of text.
-struct ReverseDFA: Sendable {
+struct ReverseReachabilityDFA: Sendable {
     /// The DFA state at one text offset: the NFA states that can still complete a match from there,
     /// and the kind of the character that starts there.
     struct State: Hashable, Sendable {
