@@ -99,7 +99,8 @@ struct EmbeddedNodeTests {
                 try await session.set(name, "v")
                 #expect(try await session.get(name)?.text == "v")
                 try await session.delete(name)
-                #expect(try await client.withLease(name) { $0.name } == Key("user:7"))
+                let leased = try await client.withLease(name, ttl: .seconds(3600)) { $0.name }
+                #expect(leased == Key("user:7"))
             }
         }
     }

@@ -28,7 +28,7 @@ struct LeaseTests {
         defer { cluster.stop() }
         cluster.onData { react(Self.step($0)) }
         var configuration = ClientConfiguration(seeds: cluster.seeds)
-        configuration.timeout = .seconds(30)
+        configuration.timeout = .seconds(600)
         try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
 

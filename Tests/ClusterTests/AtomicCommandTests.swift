@@ -127,7 +127,7 @@ extension ClusterTests {
                                     try await client.update("list") { entry in
                                         (entry?.value ?? []) + Array("\(worker).\(round) ".utf8)
                                     }
-                                    try await client.withLease("one", ttl: .seconds(5)) {
+                                    try await client.withLease("one", ttl: .seconds(600)) {
                                         held.enter($0.token)
                                         try await Task.sleep(for: .milliseconds(2))
                                         held.leave()

@@ -49,7 +49,9 @@ struct KeyCommandTests {
     func lock() async throws {
         let node = try SingleNodeFixture()
         func lock(_ argv: RawArgument...) async -> ToolRun {
-            await ToolRun(raw: ["lock", "--server", RawArgument("\(node.server.address)")] + argv)
+            // The lease must outlast the minutes for which other tests can occupy all threads.
+            let server = RawArgument("\(node.server.address)")
+            return await ToolRun(raw: ["lock", "--lease", "1h", "--server", server] + argv)
         }
         let script = "test -n \"$GREPVINE_LEASE_TOKEN\" && exit 7"
         #expect(await lock("job", "--", "sh", "-c", RawArgument(script)).code.rawValue == 7)

@@ -58,8 +58,8 @@ extension Setting {
             "Seed for the random choice of keys."),
         benchFlag(
             "skip-load", .toggle,
-            "Skip loading the keys, because a run with --keep-keys left them."),
-        benchFlag("keep-keys", .toggle, "Keep the benchmark's keys instead of deleting them."),
+            "Skip the load phase and use the keys of an earlier run with --keep-keys."),
+        benchFlag("keep-keys", .toggle, "Do not delete the benchmark's keys at the end."),
     ]
 
     private static func benchFlag(
