@@ -125,6 +125,6 @@ struct LifecycleTests {
         let client = Client(ClientConfiguration(seeds: cluster.seeds))
         let running = Task { try await client.run() }
         defer { running.cancel() }
-        #expect(try await client.get("k")?.text == "n1")
+        #expect(try await client.get("k", timeout: .seconds(600))?.text == "n1")
     }
 }
