@@ -78,7 +78,8 @@ let package = Package(
             with: inlining),
         // Whole.
         library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"]),
-        library("Scan", ["GrepvineDistCore", "GrepvineSearch", "GrepvineStorage"]),
+        library(
+            "Scan", ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
         library("Engine", below + ["GrepvineScan"], with: inlining),
         library("Frontends", below + ["GrepvineScan", "GrepvineEngine"], with: inlining),
         library(

@@ -22,7 +22,7 @@ enum ImportGraph {
         "Client": core.union([
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
         ]),
-        "Scan": core.union(["GrepvineSearch", "GrepvineStorage"]),
+        "Scan": core.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
         "Engine": lowerLayers.union(["GrepvineScan"]),
         "Frontends": lowerLayers.union(["GrepvineScan", "GrepvineEngine"]),
         "Scripting": core.union([
