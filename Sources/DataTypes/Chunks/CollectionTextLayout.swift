@@ -35,14 +35,22 @@ package struct CollectionTextLayout {
         } else if let table = ChunkedTable(of: value) {
             parts = table.type == .sortedSet ? Self.parts(table.byScore) : Self.parts(table.byName)
         } else if root.contentType == .chunkedStream, let stream = try? StreamValue(value) {
-            parts =
-                [.inline(stream.reassembledHeader)]
-                + Self.parts(stream.chunkIndex, droppedLines: stream.trimmedInFirstChunk) + [
-                    .inline(stream.lines)
-                ]
+            parts = Self.parts(stream)
         } else {
             return nil
         }
+    }
+
+    private static func parts(_ stream: StreamValue) -> [Part] {
+        var all = [Part.inline(stream.header)]
+        for var group in stream.groups {
+            let pending = group.pending
+            group.pending = PendingEntryList()
+            all.append(.inline(StreamValue.line(of: group)))
+            all += parts(pending.chunkIndex) + [.inline(pending.lines)]
+        }
+        all += parts(stream.chunkIndex, droppedLines: stream.trimmedInFirstChunk)
+        return all + [.inline(stream.lines)]
     }
 
     private static func parts<Position>(
@@ -84,15 +92,5 @@ package struct CollectionTextLayout {
         }
         let next = range.upperBound < parts.count ? range.upperBound : nil
         return CollectionPage(bytes: bytes, next: next)
-    }
-}
-
-extension StreamValue {
-    /// The metadata lines that precede the entries when the stream is reassembled into one value.
-    fileprivate var reassembledHeader: [UInt8] {
-        var stream = self
-        (stream.chunkIndex, stream.trimmedInFirstChunk) = (ChunkIndex(), 0)
-        let text = stream.text
-        return Array(text.dropLast(lines.count))
     }
 }

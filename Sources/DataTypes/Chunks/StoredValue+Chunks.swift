@@ -39,7 +39,8 @@ extension StoredValue {
     var totalSize: Int {
         switch contentType {
         case .chunkedList: ChunkedList(of: self)?.bytes ?? bytes.count
-        case .chunkedStream: bytes.count + ((try? StreamValue(self))?.chunkIndex.bytes ?? 0)
+        case .chunkedStream:
+            ((try? StreamValue(self))?.chunkIndexes ?? []).reduce(bytes.count) { $0 + $1.bytes }
         default: ChunkedTable(of: self)?.byName.bytes ?? bytes.count
         }
     }
@@ -47,7 +48,7 @@ extension StoredValue {
     /// The names of the value's stored chunks.
     var chunkNames: [[UInt8]] {
         if case .table(let table)? = parsed { return table.names }
-        if case .stream(let stream)? = parsed { return stream.chunkIndex.names }
+        if case .stream(let stream)? = parsed { return stream.chunkIndexes.flatMap(\.names) }
         return contentType.isChunked ? ChunkedList.names(in: bytes) : []
     }
 

@@ -10,14 +10,12 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             var stream = try StreamValue(value)
             let name = try arguments[1]
-            var acknowledged: Set<StreamID> = []
-            for argument in arguments.rest(2) { acknowledged.insert(try entryID(argument)) }
+            var acknowledged: [StreamID] = []
+            for argument in arguments.rest(2) { acknowledged.append(try entryID(argument)) }
             guard let position = stream.groups.firstIndex(where: { $0.name == name }) else {
                 return .count(0)
             }
-            let before = stream.groups[position].pending.count
-            stream.groups[position].pending.removeAll { acknowledged.contains($0.id) }
-            let count = before - stream.groups[position].pending.count
+            let count = try stream.updatePending(inGroup: position, removing: acknowledged)
             if count > 0 { stream.store(in: &value) }
             return .count(count)
         },
@@ -48,19 +46,8 @@ extension AtomicCommand {
     /// Implements `XPENDING key GROUP [[IDLE MILLISECONDS] START END COUNT [CONSUMER]]`.
     private static let pending: Handler = { (value, arguments, context) throws(CommandFailure) in
         let stream = try StreamValue(value)
-        let groupIndex = stream.groups[try groupIndex(arguments[1], of: stream, arguments.name)]
-        guard arguments.count > 2 else {
-            guard let first = groupIndex.pending.first, let last = groupIndex.pending.last else {
-                return .array([.integer(0), .null, .null, .null])
-            }
-            let counts = Dictionary(
-                groupIndex.pending.map { ($0.consumer, 1) }, uniquingKeysWith: +)
-            let consumers = counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-            return .array([
-                .count(groupIndex.pending.count), .bytes(first.id.text), .bytes(last.id.text),
-                .array(consumers.map { .array([.bytes($0.key), .text("\($0.value)")]) }),
-            ])
-        }
+        let position = try groupIndex(arguments[1], of: stream, arguments.name)
+        guard arguments.count > 2 else { return try summary(ofGroup: position, in: stream) }
         var index = 2
         var idle: Int64 = 0
         if try arguments.option(index) == "IDLE" {
@@ -72,17 +59,43 @@ extension AtomicCommand {
         let consumer = arguments.count > index + 3 ? try arguments[index + 3] : nil
         guard arguments.count <= index + 4 else { throw .syntax }
         let now = context.now.milliseconds
-        let found = groupIndex.pending.filter { entry in
-            range.contains(entry.id) && now - entry.deliveryTime >= idle
-                && consumer ?? entry.consumer == entry.consumer
-        }
+        let found = try stream.pendingEntries(
+            inGroup: position, of: consumer, from: range.first, through: range.last, limit: limit
+        ) { idle <= 0 || now - $0.deliveryTime >= idle }
+        try requireFitsInReply(found)
         return .array(
-            found.prefix(limit).map { entry in
+            found.map { entry in
                 .array([
                     .bytes(entry.id.text), .bytes(entry.consumer),
                     .integer(max(0, now - entry.deliveryTime)), .integer(entry.deliveryCount),
                 ])
             })
+    }
+
+    /// Throws if a reply that lists the pending entries could exceed the size of a network frame.
+    static func requireFitsInReply(_ entries: [PendingEntry]) throws(CommandFailure) {
+        let bytes = entries.reduce(0) { $0 + $1.consumer.count + 64 }
+        guard bytes > ChunkedList.maxLoadSize else { return }
+        throw CommandFailure(
+            text: "ERR the pending entries take \(bytes) bytes, the limit is"
+                + " \(ChunkedList.maxLoadSize); request fewer")
+    }
+
+    /// Returns the reply of XPENDING without a range.
+    private static func summary(
+        ofGroup position: Int, in stream: StreamValue
+    ) throws(CommandFailure) -> CommandReply {
+        let group = stream.groups[position]
+        var loaded = LoadedChunks(stream.loadedChunks.known)
+        guard let (first, last) = try group.pending.bounds(&loaded) else {
+            return .array([.integer(0), .null, .null, .null])
+        }
+        let consumers = group.consumers.filter { $0.pendingCount > 0 }
+            .sorted { $0.name.lexicographicallyPrecedes($1.name) }
+        return .array([
+            .count(group.pending.count), .bytes(first.text), .bytes(last.text),
+            .array(consumers.map { .array([.bytes($0.name), .text("\($0.pendingCount)")]) }),
+        ])
     }
 
     /// Implements `XCLAIM key GROUP CONSUMER MIN-IDLE ID… [(IDLE | TIME | RETRYCOUNT) N] [LASTID
@@ -123,26 +136,29 @@ extension AtomicCommand {
         }
         stream.groups[position].markSeen(consumer, at: now)
         try stream.prepare(ids)
-        var claimed: [StreamValue.Entry] = []
+        var loaded = LoadedChunks(stream.loadedChunks.known)
+        var pending = try stream.groups[position].pending.entries(withIDs: ids, &loaded)
+        var (claimed, deletedIDs): ([StreamValue.Entry], [StreamID]) = ([], [])
         for id in ids {
-            let old = stream.groups[position].pending.first { $0.id == id }
             guard let entry = try stream.entry(id) else {
-                stream.groups[position].pending.removeAll { $0.id == id }
+                deletedIDs.append(id)
                 continue
             }
-            guard old.map({ now - $0.deliveryTime >= idle }) ?? isForced else { continue }
-            let deliveries = (old?.deliveryCount ?? 0) + (isJustID ? 0 : 1)
-            stream.groups[position].deliver(
+            guard pending[id].map({ now - $0.deliveryTime >= idle }) ?? isForced else { continue }
+            let deliveries = (pending[id]?.deliveryCount ?? 0) + (isJustID ? 0 : 1)
+            pending[id] = PendingEntry(
                 id, to: consumer, at: time < 0 ? now : min(time, now), count: count ?? deliveries)
             claimed.append(entry)
         }
+        try stream.updatePending(
+            inGroup: position, removing: deletedIDs, adding: claimed.compactMap { pending[$0.id] })
         stream.store(in: &value)
         return .array(claimed.map { isJustID ? .bytes($0.id.text) : $0.reply })
     }
 
     /// Implements `XAUTOCLAIM key GROUP CONSUMER MIN-IDLE START [COUNT N] [JUSTID]`. The reply has
     /// the next cursor, the claimed entries, and the IDs of pending entries that were deleted from
-    /// the stream.
+    /// the stream. As in Redis, one call examines at most ten times COUNT pending entries.
     private static let autoClaim: Handler = { (value, arguments, context) throws(CommandFailure) in
         var stream = try StreamValue(value)
         let position = try groupIndex(arguments[1], of: stream, arguments.name)
@@ -163,24 +179,26 @@ extension AtomicCommand {
         }
         let now = context.now.milliseconds
         stream.groups[position].markSeen(consumer, at: now)
-        let old = stream.groups[position].pending.filter {
-            range.contains($0.id) && now - $0.deliveryTime >= idle
-        }
+        let attempts = 10 * min(limit, .max / 20)
+        let candidates = try stream.pendingEntries(
+            inGroup: position, from: range.first, limit: attempts + 1)
+        let old = candidates.prefix(attempts).filter { now - $0.deliveryTime >= idle }.prefix(limit)
         var (claimed, deletedIDs): ([StreamValue.Entry], [StreamID]) = ([], [])
-        try stream.prepare(old.prefix(limit).map(\.id))
-        for pending in old.prefix(limit) {
+        var delivered: [PendingEntry] = []
+        try stream.prepare(old.map(\.id))
+        for pending in old {
             guard let entry = try stream.entry(pending.id) else {
                 deletedIDs.append(pending.id)
-                stream.groups[position].pending.removeAll { $0.id == pending.id }
                 continue
             }
-            stream.groups[position].deliver(
-                pending.id, to: consumer, at: now, count: pending.deliveryCount + (isJustID ? 0 : 1)
-            )
+            let count = pending.deliveryCount + (isJustID ? 0 : 1)
+            delivered.append(PendingEntry(pending.id, to: consumer, at: now, count: count))
             claimed.append(entry)
         }
+        try stream.updatePending(inGroup: position, removing: deletedIDs, adding: delivered)
         stream.store(in: &value)
-        let next = old.count > limit ? old[limit].id : .lowest
+        let examined = (old.count == limit ? old.last : candidates.prefix(attempts).last)?.id
+        let next = candidates.first { $0.id > examined ?? .highest }?.id ?? .lowest
         return .array([
             .bytes(next.text), .array(claimed.map { isJustID ? .bytes($0.id.text) : $0.reply }),
             .array(deletedIDs.map { .bytes($0.text) }),

@@ -161,8 +161,8 @@ extension AtomicCommand {
         return id
     }
 
-    /// Applies the MAXLEN or MINID option at `index` and advances `index` past it. Returns the
-    /// number of entries removed, or nil if there is no such option.
+    /// Applies the MAXLEN or MINID option at `index` and advances `index` past it. Returns
+    /// the number of entries removed, or nil if there is no such option.
     private static func trim(
         _ stream: inout StreamValue, _ arguments: CommandArguments, _ index: inout Int
     ) throws(CommandFailure) -> Int? {
@@ -172,25 +172,37 @@ extension AtomicCommand {
         let modifier = try arguments.option(index)
         let isApproximate = modifier == "~"
         if isApproximate || modifier == "=" { index += 1 }
-        let count: Int
+        let surplus: Int
         if option == "MAXLEN" {
             let maxLength = try arguments.count(index)
             guard maxLength >= 0 else {
                 throw CommandFailure(text: "ERR The MAXLEN argument must be >= 0.")
             }
-            count = stream.trim(to: maxLength)
+            surplus = max(0, stream.count - maxLength)
         } else {
-            count = try stream.trim(below: try entryID(arguments[index]))
+            surplus = try stream.count(below: try entryID(arguments[index]))
         }
         index += 1
-        if index + 1 < arguments.count, try arguments.option(index) == "LIMIT" {
-            guard isApproximate else {
-                throw CommandFailure(
-                    text: "ERR syntax error, LIMIT cannot be used without the special ~ option")
-            }
-            index += 2
+        let limit = try trimLimit(arguments, &index, isApproximate: isApproximate)
+        return stream.trim(to: stream.count - min(surplus, limit))
+    }
+
+    /// Parses the LIMIT option at `index`, if there is one, and advances `index` past it. Returns
+    /// the maximum number of entries to remove.
+    private static func trimLimit(
+        _ arguments: CommandArguments, _ index: inout Int, isApproximate: Bool
+    ) throws(CommandFailure) -> Int {
+        guard index + 1 < arguments.count, try arguments.option(index) == "LIMIT" else {
+            return .max
         }
-        return count
+        let limit = try arguments.count(index + 1)
+        guard limit >= 0 else { throw CommandFailure(text: "ERR The LIMIT argument must be >= 0.") }
+        guard isApproximate else {
+            throw CommandFailure(
+                text: "ERR syntax error, LIMIT cannot be used without the special ~ option")
+        }
+        index += 2
+        return limit == 0 ? .max : limit
     }
 
     private static func entries(
@@ -226,8 +238,6 @@ struct StreamIDRange {
         }
         (self.first, self.last) = (lowest, highest)
     }
-
-    func contains(_ id: StreamID) -> Bool { first <= id && id <= last }
 
     private static func end(
         _ text: [UInt8], sequence: UInt64

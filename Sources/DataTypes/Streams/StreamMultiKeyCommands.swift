@@ -104,24 +104,11 @@ extension TransactionContext {
             let position = try AtomicCommand.groupIndex(group, of: stream, arguments.name)
             guard name == [UInt8(ascii: ">")] else {
                 // An explicit ID reads the consumer's own pending entries again.
-                let first = try AtomicCommand.entryID(name)
-                let consumerPending = stream.groups[position].pending.filter {
-                    $0.consumer == consumer && $0.id > first
-                }
-                let delivered = consumerPending.prefix(options.limit)
-                try stream.prepare(delivered.map(\.id))
-                var entries: [CommandReply] = []
-                for old in delivered {
-                    guard let entry = try stream.entry(old.id) else {
-                        entries.append(.array([.bytes(old.id.text), .null]))
-                        continue
-                    }
-                    entries.append(entry.reply)
-                    stream.groups[position].deliver(
-                        old.id, to: consumer, at: now, count: old.deliveryCount + 1)
-                }
+                let entries = try redeliver(
+                    after: try AtomicCommand.entryID(name), limit: options.limit, to: consumer,
+                    inGroup: position, of: &stream, at: now)
                 if stream.groups[position].markSeen(consumer, at: now, every: 10_000)
-                    || !delivered.isEmpty
+                    || !entries.isEmpty
                 {
                     stream.store(in: &value)
                     try transaction.set(key, to: value)
@@ -144,14 +131,36 @@ extension TransactionContext {
             stream.groups[position].lastDeliveredID = last.id
             stream.groups[position].markSeen(consumer, at: now)
             if !options.isNoAck {
-                for entry in found {
-                    stream.groups[position].deliver(entry.id, to: consumer, at: now)
-                }
+                let delivered = found.map { PendingEntry($0.id, to: consumer, at: now) }
+                try stream.updatePending(inGroup: position, adding: delivered)
             }
             stream.store(in: &value)
             try transaction.set(key, to: value)
         }
         return replies.isEmpty ? .null : .streams(replies)
+    }
+
+    /// Delivers a consumer's own pending entries again, and returns them. An entry that was deleted
+    /// from the stream has null in place of its fields.
+    private static func redeliver(
+        after id: StreamID, limit: Int, to consumer: [UInt8], inGroup group: Int,
+        of stream: inout StreamValue, at now: Int64
+    ) throws(CommandFailure) -> [CommandReply] {
+        guard let first = id.next else { return [] }
+        let pending = try stream.pendingEntries(
+            inGroup: group, of: consumer, from: first, limit: limit)
+        try AtomicCommand.requireFitsInReply(pending)
+        try stream.prepare(pending.map(\.id))
+        var (replies, delivered): ([CommandReply], [PendingEntry]) = ([], [])
+        for old in pending {
+            let entry = try stream.entry(old.id)
+            replies.append(entry?.reply ?? .array([.bytes(old.id.text), .null]))
+            guard entry != nil else { continue }
+            delivered.append(
+                PendingEntry(old.id, to: consumer, at: now, count: old.deliveryCount + 1))
+        }
+        try stream.updatePending(inGroup: group, adding: delivered)
+        return replies
     }
 
     /// Validates the options of XGROUP CREATE and SETID, and returns whether MKSTREAM is among
@@ -200,7 +209,7 @@ extension TransactionContext {
             guard !stream.groups.contains(where: { $0.name == name }) else {
                 throw CommandFailure(text: "BUSYGROUP Consumer Group name already exists")
             }
-            stream.groups.append(StreamValue.ConsumerGroup(name: name, lastDeliveredID: last))
+            stream.groups.append(ConsumerGroup(name: name, lastDeliveredID: last))
             reply = .ok
         case "SETID":
             let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
@@ -223,10 +232,9 @@ extension TransactionContext {
         case "DELCONSUMER":
             let position = try AtomicCommand.groupIndex(name, of: stream, arguments.name)
             let consumer = try arguments[4]
-            let before = stream.groups[position].pending.count
-            stream.groups[position].pending.removeAll { $0.consumer == consumer }
+            let ids = try stream.pendingEntries(inGroup: position, of: consumer).map(\.id)
+            reply = .count(try stream.updatePending(inGroup: position, removing: ids))
             stream.groups[position].consumers.removeAll { $0.name == consumer }
-            reply = .count(before - stream.groups[position].pending.count)
         default: throw CommandFailure(text: "ERR unknown subcommand '\(subcommand)' of XGROUP")
         }
         stream.store(in: &value)
@@ -267,7 +275,7 @@ extension TransactionContext {
                     let idle = CommandReply.integer(max(0, now - consumer.seenTime))
                     return .map([
                         .text("name"), .bytes(consumer.name), .text("pending"),
-                        .count(group.pending.count { $0.consumer == consumer.name }), .text("idle"),
+                        .count(consumer.pendingCount), .text("idle"),
                         idle, .text("inactive"), idle,
                     ])
                 })
@@ -305,7 +313,9 @@ extension TransactionContext {
         }
         if limit <= 0 { limit = .max }
         var groups: [CommandReply] = []
-        for group in stream.groups { groups.append(try describe(group, of: stream, limit: limit)) }
+        for position in stream.groups.indices {
+            groups.append(try describe(groupAt: position, of: stream, limit: limit))
+        }
         return fields + [
             .text("entries"), .array(try stream.entries(limit: limit).map(\.reply)),
             .text("groups"), .array(groups),
@@ -315,7 +325,7 @@ extension TransactionContext {
     /// Returns the `entries-read` counter of a consumer group. It is null if unknown, for example
     /// after unread entries were deleted.
     private static func entriesRead(
-        by group: StreamValue.ConsumerGroup, of stream: StreamValue
+        by group: ConsumerGroup, of stream: StreamValue
     ) throws(CommandFailure) -> CommandReply {
         guard group.lastDeliveredID > .lowest, stream.maxDeletedID <= group.lastDeliveredID else {
             return .null
@@ -326,17 +336,21 @@ extension TransactionContext {
     }
 
     private static func describe(
-        _ group: StreamValue.ConsumerGroup, of stream: StreamValue, limit: Int
+        groupAt position: Int, of stream: StreamValue, limit: Int
     ) throws(CommandFailure) -> CommandReply {
-        let pending = group.pending.prefix(limit).map { pending in
+        let group = stream.groups[position]
+        let oldest = try stream.pendingEntries(inGroup: position, limit: limit)
+        try AtomicCommand.requireFitsInReply(oldest)
+        let pending = oldest.map { pending in
             CommandReply.array([
                 .bytes(pending.id.text), .bytes(pending.consumer), .integer(pending.deliveryTime),
                 .integer(pending.deliveryCount),
             ])
         }
-        let consumers = group.consumers.map { consumer in
-            let delivered = group.pending.filter { $0.consumer == consumer.name }
-            let pending = delivered.prefix(limit).map { pending in
+        let consumers = try group.consumers.map { consumer throws(CommandFailure) in
+            let delivered = try stream.pendingEntries(
+                inGroup: position, of: consumer.name, limit: limit)
+            let pending = delivered.map { pending in
                 CommandReply.array([
                     .bytes(pending.id.text), .integer(pending.deliveryTime),
                     .integer(pending.deliveryCount),
@@ -346,7 +360,7 @@ extension TransactionContext {
                 .text("name"), .bytes(consumer.name), .text("seen-time"),
                 .integer(consumer.seenTime),
                 .text("active-time"), .integer(consumer.seenTime), .text("pel-count"),
-                .count(delivered.count), .text("pending"), .array(pending),
+                .count(consumer.pendingCount), .text("pending"), .array(pending),
             ])
         }
         return .map([

@@ -32,7 +32,7 @@ extension StreamValue {
     /// Returns the index of the chunk whose range covers the ID, or `lastPart` if the ID belongs
     /// with the newest entries, which are in no chunk.
     private func part(of id: StreamID) -> Int {
-        let isInline = !lines.isEmpty && Self.id(ofLine: lines[...]) <= id
+        let isInline = !lines.isEmpty && StreamID(startOf: lines[...]) <= id
         return isInline || chunkIndex.chunks.isEmpty ? lastPart : chunkIndex.index(of: id)
     }
 
@@ -50,18 +50,13 @@ extension StreamValue {
         return text
     }
 
-    /// Returns the lines of all entries.
-    private func allLines() throws(CommandFailure) -> [UInt8] {
-        var loadedChunks = LoadedChunks(loadedChunks.known)
-        let text = (0...lastPart).flatMap { self.text(of: $0, &loadedChunks) }
-        try loadedChunks.requireLoaded()
-        return text
-    }
-
-    /// Returns a copy of the stream with all entries inline instead of in chunks.
+    /// Returns a copy of the stream with its entries and pending entries inline, not in chunks.
     func reassembled() throws(CommandFailure) -> StreamValue {
         var stream = self
-        stream.lines = try allLines()
+        var loadedChunks = LoadedChunks(loadedChunks.known)
+        stream.lines = (0...lastPart).flatMap { self.text(of: $0, &loadedChunks) }
+        for group in groups.indices { stream.groups[group].pending.reassemble(&loadedChunks) }
+        try loadedChunks.requireLoaded()
         (stream.chunkIndex, stream.trimmedInFirstChunk) = (ChunkIndex(), 0)
         return stream
     }
@@ -93,20 +88,15 @@ extension StreamValue {
         }
     }
 
-    private static func id(ofLine line: ArraySlice<UInt8>) -> StreamID {
-        StreamID(
-            line.prefix { $0 != CollectionTextCodec.tab && $0 != CollectionTextCodec.lineFeed })
-            ?? .lowest
-    }
-
     /// Returns the offset of the first line whose ID is at least `id`.
-    private static func offset(notBelow id: StreamID, in lines: [UInt8]) -> Int {
-        CollectionTextCodec.firstLine(in: lines) { Self.id(ofLine: $0) < id }
+    static func offset(notBelow id: StreamID, in lines: [UInt8]) -> Int {
+        CollectionTextCodec.firstLine(in: lines) { StreamID(startOf: $0) < id }
     }
 
-    private static func line(of id: StreamID, in lines: [UInt8]) -> Range<Int>? {
+    /// Returns the byte range of the line with the ID, or nil if there is no such line.
+    static func line(of id: StreamID, in lines: [UInt8]) -> Range<Int>? {
         let start = offset(notBelow: id, in: lines)
-        guard start < lines.count, Self.id(ofLine: lines[start...]) == id else { return nil }
+        guard start < lines.count, StreamID(startOf: lines[start...]) == id else { return nil }
         return start..<CollectionTextCodec.end(ofFirst: 1, in: lines, from: start)
     }
 
@@ -162,7 +152,8 @@ extension StreamValue {
         return try entries(from: next, limit: limit)
     }
 
-    private func count(below id: StreamID) throws(CommandFailure) -> Int {
+    /// Returns the number of entries with an ID less than `id`.
+    func count(below id: StreamID) throws(CommandFailure) -> Int {
         let part = part(of: id)
         let text = try text(of: part)
         let preceding = Array(text[..<Self.offset(notBelow: id, in: text)])
@@ -203,11 +194,6 @@ extension StreamValue {
         }
         removedCount += Int64(surplus)
         return surplus
-    }
-
-    /// Removes the entries with an ID less than `id` and returns their number.
-    mutating func trim(below id: StreamID) throws(CommandFailure) -> Int {
-        trim(to: count - (try count(below: id)))
     }
 
     /// Deletes an entry. Returns false if it does not exist.
@@ -266,9 +252,16 @@ extension StreamValue {
                 stream.chunkIndex.split(to: targetSize)
             }
         }
-        guard stream.chunkIndex.hasNewChunks else { return nil }
+        for group in stream.groups.indices {
+            stream.groups[group].pending.splitIntoChunks(size: size)
+        }
+        guard stream.chunkIndexes.contains(where: \.hasNewChunks) else { return nil }
         var new = ChunkedList.ChunkBuilder(of: key, version)
         stream.chunkIndex.name { new.add($0, .chunk) }
+        // Grep does not search chunks of this type.
+        for group in stream.groups.indices {
+            stream.groups[group].pending.chunkIndex.name { new.add($0, .chunkByName) }
+        }
         guard !new.hasFailed else { return nil }
         return ChunkedList.ChunkedWrite(
             value: StoredValue(stream.text, .chunkedStream, expiry: value.expiry), chunks: new.all)
@@ -277,13 +270,13 @@ extension StreamValue {
 
 extension LoadedChunks {
     /// Throws if the command requested chunks that are not loaded.
-    fileprivate func requireLoaded() throws(CommandFailure) {
+    func requireLoaded() throws(CommandFailure) {
         guard missing.isEmpty else { throw CommandFailure(missingChunks: missing) }
     }
 }
 
 extension StreamID: ChunkSortKey {
-    init(_ element: CollectionElement) { self = StreamID(element.name) ?? .lowest }
+    init(_ element: CollectionElement) { self.init(startOf: element.name[...]) }
 
     init(encoded: ArraySlice<UInt8>) { self = StreamID(encoded) ?? .lowest }
 

@@ -30,6 +30,14 @@ struct StreamID: Hashable, Comparable, Sendable {
         self.sequence = numbers.1 ?? sequence
     }
 
+    /// Parses the ID at the start of the line of an entry or a pending entry. A malformed line has
+    /// the lowest ID.
+    init(startOf line: ArraySlice<UInt8>) {
+        let text = line.dropFirst(line.first == UInt8(ascii: "@") ? 1 : 0)
+            .prefix { $0 != CollectionTextCodec.tab && $0 != CollectionTextCodec.lineFeed }
+        self = StreamID(text) ?? .lowest
+    }
+
     init(time: UInt64, sequence: UInt64) { (self.time, self.sequence) = (time, sequence) }
 
     var text: [UInt8] { Array("\(time)-\(sequence)".utf8) }
@@ -54,11 +62,13 @@ struct StreamID: Hashable, Comparable, Sendable {
 /// A stream with its entries and consumer groups. The stored text has one line per entry: the ID,
 /// then the fields and values. Metadata lines come first and begin with `@`: `@last` is the last
 /// generated ID unless the final entry line has it, `@gone` the number of removed entries,
-/// `@deleted` the highest ID deleted by XDEL, and `@group` a consumer group.
+/// `@deleted` the highest ID deleted by XDEL, and `@group` a consumer group. A group's pending
+/// entries follow it, each on a line that begins with `@` and the ID.
 ///
-/// The root record of a large stream holds only the newest entries; older ones are in chunks
-/// (design decision 0050). Such a record starts with a line with the number of chunks and
-/// `trimmedInFirstChunk`, then one line per chunk. These lines begin with a tab.
+/// The root record of a large stream holds only the newest entries and pending entries; older ones
+/// are in chunks (design decisions 0050 and 0069). Such a record starts with a line with the number
+/// of entry chunks, `trimmedInFirstChunk` and the number of chunks of each group. One line per
+/// chunk follows, in that order. These lines begin with a tab.
 ///
 /// Entries are decoded on demand, so appending to a large stream does not parse the existing ones.
 struct StreamValue: Hashable, Sendable {
@@ -85,34 +95,6 @@ struct StreamValue: Hashable, Sendable {
         var reply: CommandReply {
             .array([.bytes(id.text), .array(fields.map { .bytes($0) })])
         }
-    }
-
-    /// An item of the pending entries list: an entry that was delivered to a consumer and is not
-    /// yet acknowledged.
-    struct PendingEntry: Hashable, Sendable {
-        let id: StreamID
-        var consumer: [UInt8]
-        /// The time of the last delivery, as a Unix time in milliseconds.
-        var deliveryTime: Int64
-        /// The number of times that the entry was delivered.
-        var deliveryCount: Int64
-    }
-
-    /// A consumer in a consumer group.
-    struct Consumer: Hashable, Sendable {
-        let name: [UInt8]
-        /// The time of the consumer's last recorded read or claim, as a Unix time in milliseconds.
-        var seenTime: Int64
-    }
-
-    /// A consumer group with its consumers and its pending entries list.
-    struct ConsumerGroup: Hashable, Sendable {
-        let name: [UInt8]
-        /// The ID of the newest entry delivered to any consumer of the group.
-        var lastDeliveredID: StreamID
-        var consumers: [Consumer] = []
-        /// The pending entries list, sorted by ID.
-        var pending: [PendingEntry] = []
     }
 
     /// The entries stored under the stream's own key rather than in chunks, one per line in ID
@@ -150,41 +132,56 @@ struct StreamValue: Hashable, Sendable {
             text.append(CollectionTextCodec.lineFeed)
         }
         var start = 0
+        var pendingChunks: [ChunkIndex<StreamID>] = []
         if value.contentType == .chunkedStream {
-            guard parseChunkIndex(text, &start) else {
-                throw CommandFailure(text: "ERR the stream is corrupt: its chunk index is invalid")
-            }
+            pendingChunks = try parseChunkIndexes(text, &start)
             loadedChunks.known = value.loadedChunks
         }
         while start < text.count, text[start] == UInt8(ascii: "@") {
             let end = CollectionTextCodec.end(ofFirst: 1, in: text, from: start)
-            parseMetadata(CollectionTextCodec.element(text[start..<end]))
+            parseMetadata(text[start..<end])
             start = end
+        }
+        guard pendingChunks.count <= groups.count else { throw Self.corrupt }
+        for (group, chunks) in pendingChunks.enumerated() {
+            groups[group].pending.chunkIndex = chunks
         }
         lines = Array(text[start...])
         lastID = max(lastID, lastInlineID ?? lastID)
     }
 
-    /// Parses the header line and the chunk index at the start of a chunked stream's record.
-    /// Returns false if they are malformed.
-    private mutating func parseChunkIndex(_ text: [UInt8], _ start: inout Int) -> Bool {
-        let end = CollectionTextCodec.end(ofFirst: 1, in: text)
-        let columns = text[..<end].dropLast().split(separator: CollectionTextCodec.tab)
-        let numbers = columns.compactMap { Int64(decimal: Array($0)) }
-        guard text.first == CollectionTextCodec.tab, numbers.count == 2,
-            numbers.allSatisfy({ $0 >= 0 })
-        else { return false }
-        start = end
-        guard
-            let chunks = ChunkIndex<StreamID>(text, from: &start, count: Int(clamping: numbers[0])),
-            let first = chunks.chunks.first
-        else { return false }
-        chunkIndex = chunks
-        trimmedInFirstChunk = min(Int(clamping: numbers[1]), first.elements)
-        return true
+    private static let corrupt = CommandFailure(
+        text: "ERR the stream is corrupt: its chunk index is invalid")
+
+    /// Parses the header line and the chunk indexes at the start of a chunked stream's record.
+    /// Returns the indexes of the consumer groups.
+    private mutating func parseChunkIndexes(
+        _ text: [UInt8], _ start: inout Int
+    ) throws(CommandFailure) -> [ChunkIndex<StreamID>] {
+        start = CollectionTextCodec.end(ofFirst: 1, in: text)
+        let numbers = text[..<start].dropLast().split(separator: CollectionTextCodec.tab)
+            .map { Int(Int64(decimal: Array($0)) ?? -1) }
+        guard text.first == CollectionTextCodec.tab, numbers.count >= 2,
+            numbers.allSatisfy({ (0..<Int.max).contains($0) })
+        else { throw Self.corrupt }
+        var indexes: [ChunkIndex<StreamID>] = []
+        for count in [numbers[0]] + numbers[2...] {
+            guard let index = ChunkIndex<StreamID>(text, from: &start, count: count) else {
+                throw Self.corrupt
+            }
+            indexes.append(index)
+        }
+        chunkIndex = indexes.removeFirst()
+        trimmedInFirstChunk = min(numbers[1], chunkIndex.chunks.first?.elements ?? 0)
+        return indexes
     }
 
-    private mutating func parseMetadata(_ element: CollectionElement) {
+    private mutating func parseMetadata(_ line: ArraySlice<UInt8>) {
+        if (48...57).contains(line[line.startIndex + 1]), !groups.isEmpty {
+            groups[groups.count - 1].pending.lines += line
+            return
+        }
+        let element = CollectionTextCodec.element(line)
         let value = element.value ?? []
         switch element.name {
         case Self.lastLine: lastID = StreamID(value) ?? lastID
@@ -203,7 +200,7 @@ struct StreamValue: Hashable, Sendable {
     /// its last entry, so that IDs are never reused.
     func store(in value: inout StoredValue?) {
         let isNew = value == nil && isEmpty && groups.isEmpty && lastID == .lowest
-        let type = chunkIndex.chunks.isEmpty ? ContentType.stream : .chunkedStream
+        let type = hasChunks ? ContentType.chunkedStream : .stream
         let loadedChunks = value?.loadedChunks ?? [:]
         value = isNew ? nil : StoredValue(.stream(self), type, expiry: value?.expiry)
         value?.loadedChunks = loadedChunks
@@ -214,7 +211,13 @@ struct StreamValue: Hashable, Sendable {
         lines.isEmpty ? nil : Entry(lines[CollectionTextCodec.start(ofLast: 1, in: lines)...]).id
     }
 
-    var text: [UInt8] {
+    /// The chunk indexes of the entries and of each group's pending entries.
+    var chunkIndexes: [ChunkIndex<StreamID>] { [chunkIndex] + groups.map(\.pending.chunkIndex) }
+
+    var hasChunks: Bool { chunkIndexes.contains { !$0.chunks.isEmpty } }
+
+    /// The metadata lines that precede the consumer groups.
+    var header: [UInt8] {
         var elements: [CollectionElement] = []
         if lastID != lastInlineID { elements.append(CollectionElement(Self.lastLine, lastID.text)) }
         if removedCount > 0 {
@@ -223,97 +226,33 @@ struct StreamValue: Hashable, Sendable {
         if maxDeletedID > .lowest {
             elements.append(CollectionElement(Self.deletedLine, maxDeletedID.text))
         }
-        elements += groups.map { CollectionElement(Self.groupLine, $0.text) }
-        guard !chunkIndex.chunks.isEmpty else {
-            return CollectionTextCodec.encode(elements) + lines
+        return CollectionTextCodec.encode(elements)
+    }
+
+    /// Returns the metadata line of a consumer group, which its pending entries follow.
+    static func line(of group: ConsumerGroup) -> [UInt8] {
+        CollectionTextCodec.encode([CollectionElement(groupLine, group.text)])
+    }
+
+    var text: [UInt8] {
+        var text: [UInt8] = []
+        if hasChunks {
+            text += "\t\(chunkIndex.chunks.count)\t\(trimmedInFirstChunk)".utf8
+            for group in groups { text += "\t\(group.pending.chunkIndex.chunks.count)".utf8 }
+            text.append(CollectionTextCodec.lineFeed)
+            for index in chunkIndexes { index.write(to: &text) }
         }
-        var text = Array("\t\(chunkIndex.chunks.count)\t\(trimmedInFirstChunk)\n".utf8)
-        chunkIndex.write(to: &text)
-        return text + CollectionTextCodec.encode(elements) + lines
+        text += header
+        for group in groups { text += Self.line(of: group) + group.pending.lines }
+        return text + lines
     }
 
     /// Upper bound on the encoded size in bytes, assuming that every byte is escaped.
     var maxEncodedSize: Int {
         groups.reduce(lines.count + 192 + chunkIndex.chunks.count * 160) { sum, group in
-            sum + 2 * group.name.count + 128
-                + group.consumers.reduce(0) { $0 + 4 * $1.name.count + 64 }
-                + group.pending.reduce(0) { $0 + 4 * $1.consumer.count + 128 }
+            let pending = group.pending.lines.count + group.pending.chunkIndex.chunks.count * 160
+            let consumers = group.consumers.reduce(0) { $0 + 4 * $1.name.count + 160 }
+            return sum + 4 * group.name.count + 160 + consumers + pending
         }
-    }
-}
-
-extension StreamValue.ConsumerGroup {
-    /// The encoded group. The first line has its name and last delivered ID. Each consumer has a
-    /// line with `@`, its name and its seen time. Each pending entry has a line with its ID,
-    /// delivery time, delivery count and consumer.
-    fileprivate var text: [UInt8] {
-        var elements = [CollectionElement(name, lastDeliveredID.text)]
-        elements += consumers.map {
-            CollectionElement([UInt8(ascii: "@")] + $0.name, Array("\($0.seenTime)".utf8))
-        }
-        elements += pending.map {
-            CollectionElement(
-                $0.id.text, Array("\($0.deliveryTime) \($0.deliveryCount) ".utf8) + $0.consumer)
-        }
-        return CollectionTextCodec.encode(elements)
-    }
-
-    fileprivate init?(_ text: [UInt8]) {
-        let elements = CollectionTextCodec.decode(text)
-        guard let first = elements.first, let lastDeliveredID = StreamID(first.value ?? []) else {
-            return nil
-        }
-        self.init(name: first.name, lastDeliveredID: lastDeliveredID)
-        for element in elements.dropFirst() {
-            let value = element.value ?? []
-            if element.name.first == UInt8(ascii: "@") {
-                consumers.append(
-                    StreamValue.Consumer(
-                        name: Array(element.name.dropFirst()),
-                        seenTime: StreamValue.clamped(Int64(decimal: value))))
-                continue
-            }
-            let columns = value.split(
-                separator: UInt8(ascii: " "), maxSplits: 2, omittingEmptySubsequences: false)
-            guard let id = StreamID(element.name), columns.count == 3 else { continue }
-            pending.append(
-                StreamValue.PendingEntry(
-                    id: id, consumer: Array(columns[2]),
-                    deliveryTime: StreamValue.clamped(Int64(decimal: Array(columns[0]))),
-                    deliveryCount: StreamValue.clamped(Int64(decimal: Array(columns[1])))))
-        }
-    }
-
-    /// Updates a consumer's seen time, creating the consumer if needed.
-    mutating func markSeen(_ consumer: [UInt8], at time: Int64) {
-        if let index = consumers.firstIndex(where: { $0.name == consumer }) {
-            consumers[index].seenTime = time
-        } else {
-            consumers.append(StreamValue.Consumer(name: consumer, seenTime: time))
-        }
-    }
-
-    /// Updates a consumer's seen time at most once per `interval` milliseconds. Returns false if
-    /// nothing changed.
-    mutating func markSeen(_ consumer: [UInt8], at time: Int64, every interval: Int64) -> Bool {
-        let seenTime = consumers.first { $0.name == consumer }?.seenTime
-        guard seenTime.map({ time - $0 >= interval }) ?? true else { return false }
-        markSeen(consumer, at: time)
-        return true
-    }
-
-    /// Records a delivery to a consumer by adding or replacing the entry in the pending entries
-    /// list.
-    mutating func deliver(_ id: StreamID, to consumer: [UInt8], at time: Int64, count: Int64 = 1) {
-        let new = StreamValue.PendingEntry(
-            id: id, consumer: consumer, deliveryTime: StreamValue.clamped(time),
-            deliveryCount: StreamValue.clamped(count))
-        guard let last = pending.last, last.id >= id else { return pending.append(new) }
-        var (index, end) = (0, pending.count - 1)
-        while index < end {
-            let middle = (index + end) / 2
-            if pending[middle].id < id { index = middle + 1 } else { end = middle }
-        }
-        if pending[index].id == id { pending[index] = new } else { pending.insert(new, at: index) }
     }
 }

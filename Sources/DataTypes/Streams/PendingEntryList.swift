@@ -1,0 +1,228 @@
+import GrepvineDistCore
+
+/// An item of the pending entries list: an entry that was delivered to a consumer and is not yet
+/// acknowledged.
+struct PendingEntry: Hashable, Sendable {
+    let id: StreamID
+    let consumer: [UInt8]
+    /// The time of the last delivery, as a Unix time in milliseconds.
+    let deliveryTime: Int64
+    /// The number of times that the entry was delivered.
+    let deliveryCount: Int64
+
+    init(_ id: StreamID, to consumer: [UInt8], at time: Int64, count: Int64 = 1) {
+        (self.id, self.consumer) = (id, consumer)
+        (deliveryTime, deliveryCount) = (StreamValue.clamped(time), StreamValue.clamped(count))
+    }
+
+    /// Decodes a pending entry. Returns nil if the element is malformed.
+    init?(_ element: CollectionElement) {
+        let columns = (element.value ?? []).split(
+            separator: UInt8(ascii: " "), maxSplits: 2, omittingEmptySubsequences: false)
+        guard columns.count == 3 else { return nil }
+        self.init(
+            StreamID(startOf: element.name[...]), to: Array(columns[2]),
+            at: Int64(decimal: Array(columns[0])) ?? 0,
+            count: Int64(decimal: Array(columns[1])) ?? 0)
+    }
+
+    /// The stored line: `@` and the ID, then the delivery time, delivery count and consumer.
+    var line: [UInt8] {
+        let value = Array("\(deliveryTime) \(deliveryCount) ".utf8) + consumer
+        return CollectionTextCodec.encode([CollectionElement([UInt8(ascii: "@")] + id.text, value)])
+    }
+}
+
+/// The pending entries list of a consumer group, one line per entry in ID order (design decision
+/// 0069). The newest lines are stored under the stream's own key, and older ones in chunks.
+///
+/// A method that needs a chunk that is not loaded throws a `CommandFailure` with `missingChunks`.
+struct PendingEntryList: Hashable, Sendable {
+    /// The entry to store under an ID, or nil to remove the ID.
+    typealias Change = (id: StreamID, entry: PendingEntry?)
+
+    /// The size in bytes above which a command moves `lines` into the last chunk.
+    private static let maxInlineSize = 8 << 10
+    /// The size in bytes below which a chunk that has changed is merged into its predecessor.
+    private static let minChunkSize = 1 << 10
+
+    /// The entries above `lastChunkedID`, or all entries if there are no chunks.
+    var lines: [UInt8] = []
+    var chunkIndex = ChunkIndex<StreamID>()
+    /// The highest ID that belongs in a chunk. Delivering a newer entry loads no chunk.
+    var lastChunkedID = StreamID.lowest
+
+    var count: Int { chunkIndex.elements + CollectionTextCodec.count(lines) }
+
+    /// The index of the list's last part. The parts are the chunks, followed by `lines`.
+    private var lastPart: Int { chunkIndex.chunks.count }
+
+    private func part(of id: StreamID) -> Int {
+        id > lastChunkedID || lastPart == 0 ? lastPart : chunkIndex.index(of: id)
+    }
+
+    private func text(of part: Int, _ loaded: inout LoadedChunks) -> [UInt8] {
+        part < lastPart ? chunkIndex.text(part, &loaded) : lines
+    }
+
+    // MARK: Reading
+
+    /// Returns the lowest and the highest pending ID, or nil if the list is empty.
+    func bounds(
+        _ loaded: inout LoadedChunks
+    ) throws(CommandFailure) -> (first: StreamID, last: StreamID)? {
+        let first = text(of: 0, &loaded)
+        let last = text(of: lines.isEmpty ? max(0, lastPart - 1) : lastPart, &loaded)
+        try loaded.requireLoaded()
+        guard !first.isEmpty, !last.isEmpty else { return nil }
+        let start = CollectionTextCodec.start(ofLast: 1, in: last)
+        return (StreamID(startOf: first[...]), StreamID(startOf: last[start...]))
+    }
+
+    /// Returns the pending entries that have one of the IDs.
+    func entries(
+        withIDs ids: [StreamID], _ loaded: inout LoadedChunks
+    ) throws(CommandFailure) -> [StreamID: PendingEntry] {
+        var found: [StreamID: PendingEntry] = [:]
+        for id in ids {
+            let text = text(of: part(of: id), &loaded)
+            guard let line = StreamValue.line(of: id, in: text) else { continue }
+            found[id] = PendingEntry(CollectionTextCodec.element(text[line]))
+        }
+        try loaded.requireLoaded()
+        return found
+    }
+
+    /// Returns the first `limit` entries in a range of IDs that satisfy `isIncluded`.
+    func entries(
+        in range: ClosedRange<StreamID>, limit: Int, _ loaded: inout LoadedChunks,
+        where isIncluded: (PendingEntry) -> Bool
+    ) throws(CommandFailure) -> [PendingEntry] {
+        let (first, last) = (part(of: range.lowerBound), part(of: range.upperBound))
+        var found: [PendingEntry] = []
+        for part in stride(from: first, through: last, by: 1) where found.count < limit {
+            let text = text(of: part, &loaded)
+            if !loaded.missing.isEmpty {
+                let following = stride(from: part + 1, to: min(last + 1, lastPart), by: 1)
+                let needed = limit - found.count - chunkIndex.chunks[part].elements
+                request(following, atLeast: part - first, entries: needed, &loaded)
+                try loaded.requireLoaded()
+            }
+            var start = StreamValue.offset(notBelow: range.lowerBound, in: text)
+            while start < text.count, found.count < limit {
+                let line = text[start..<CollectionTextCodec.end(ofFirst: 1, in: text, from: start)]
+                start = line.endIndex
+                guard let entry = PendingEntry(CollectionTextCodec.element(line)) else { continue }
+                guard entry.id <= range.upperBound else { return found }
+                if isIncluded(entry) { found.append(entry) }
+            }
+        }
+        return found
+    }
+
+    /// Requests leading chunks of `parts` until they have `entries` entries and there are `atLeast`
+    /// of them. A scan that doubles its chunks in this way is retried only a few times.
+    private func request(
+        _ parts: StrideTo<Int>, atLeast: Int, entries: Int, _ loaded: inout LoadedChunks
+    ) {
+        var remaining = entries
+        for (offset, part) in parts.enumerated() {
+            guard offset < atLeast || remaining > 0 else { return }
+            _ = text(of: part, &loaded)
+            remaining = max(0, remaining - chunkIndex.chunks[part].elements)
+        }
+    }
+
+    // MARK: Writing
+
+    /// Applies changes that are sorted by ID and have distinct IDs. Returns the entries that they
+    /// replaced or removed.
+    mutating func apply(
+        _ changes: [Change], _ loaded: inout LoadedChunks
+    ) throws(CommandFailure) -> [PendingEntry] {
+        let byPart = Dictionary(grouping: changes) { part(of: $0.id) }.sorted { $0.key > $1.key }
+        for (part, _) in byPart { _ = text(of: part, &loaded) }
+        try loaded.requireLoaded()
+        var replaced: [PendingEntry] = []
+        // Later parts come first, because removing a chunk renumbers the parts after it.
+        for (part, changes) in byPart {
+            let old = text(of: part, &loaded)
+            let new = Self.applying(changes, to: old, replaced: &replaced)
+            if part == lastPart {
+                lines = new
+            } else if new != old {
+                setChunk(part, to: new, &loaded)
+            }
+        }
+        try loaded.requireLoaded()
+        return replaced
+    }
+
+    private static func applying(
+        _ changes: [Change], to old: [UInt8], replaced: inout [PendingEntry]
+    ) -> [UInt8] {
+        var (new, copied) = ([UInt8](), 0)
+        for change in changes {
+            let start = max(copied, StreamValue.offset(notBelow: change.id, in: old))
+            new += old[copied..<start]
+            copied = start
+            if start < old.count, StreamID(startOf: old[start...]) == change.id {
+                copied = CollectionTextCodec.end(ofFirst: 1, in: old, from: start)
+                let element = CollectionTextCodec.element(old[start..<copied])
+                if let entry = PendingEntry(element) { replaced.append(entry) }
+            }
+            if let entry = change.entry { new += entry.line }
+        }
+        return new + old[copied...]
+    }
+
+    /// Replaces a chunk. A small remainder joins the previous chunk, so that scattered entries that
+    /// are never acknowledged do not each keep a line in the chunk index.
+    private mutating func setChunk(_ part: Int, to text: [UInt8], _ loaded: inout LoadedChunks) {
+        guard part > 0, (1..<Self.minChunkSize).contains(text.count) else {
+            return chunkIndex.set(part, to: text)
+        }
+        let previous = chunkIndex.text(part - 1, &loaded)
+        guard !previous.isEmpty else { return chunkIndex.set(part, to: text) }
+        chunkIndex.set(part, to: [])
+        chunkIndex.set(part - 1, to: previous + text)
+    }
+
+    // MARK: Chunking
+
+    /// Moves `lines` into the last chunk if they have grown too large for the root record.
+    mutating func flushIfNeeded(_ loaded: inout LoadedChunks) throws(CommandFailure) {
+        guard lines.count > Self.maxInlineSize else { return }
+        let last = max(0, lastPart - 1)
+        let text = chunkIndex.text(last, &loaded)
+        try loaded.requireLoaded()
+        let newest = takeLines()
+        chunkIndex.set(last, to: text + newest)
+    }
+
+    /// Moves large `lines` into a new chunk, and splits the chunks that have grown too large.
+    ///
+    /// - Parameter size: The chunk size for lists, in bytes.
+    mutating func splitIntoChunks(size: Int) {
+        if lines.count > size / 4 {
+            let newest = takeLines()
+            chunkIndex.append(newest)
+        }
+        // Every write to the stream includes the chunk index but few include a chunk, so the chunks
+        // are twice as large as those of a hash.
+        chunkIndex.split(to: max(size / 4, 2 * ChunkedTable.targetChunkSize(of: chunkIndex.bytes)))
+    }
+
+    private mutating func takeLines() -> [UInt8] {
+        let text = lines
+        lastChunkedID = StreamID(startOf: text[CollectionTextCodec.start(ofLast: 1, in: text)...])
+        lines = []
+        return text
+    }
+
+    /// Moves all entries from the chunks into `lines`.
+    mutating func reassemble(_ loaded: inout LoadedChunks) {
+        let all = (0...lastPart).flatMap { text(of: $0, &loaded) }
+        self = PendingEntryList(lines: all)
+    }
+}
