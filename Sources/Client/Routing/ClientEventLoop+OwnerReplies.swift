@@ -12,38 +12,9 @@ extension ClientEventLoop {
         observe(header.clock)
         defer { refreshIfStale(epoch: header.epoch, at: link.address) }
         let epoch = header.epoch
-        var reader = unsafe BatchFrameReader(body)
-        switch FrameKind(rawValue: header.kind) {
-        case .writeReply:
-            guard let message = unsafe WriteReplyMessage(decoding: body) else { return false }
-            handleWriteReply(message.reply, to: header.requestID, epoch, on: link)
-            return true
-        case .readReply:
-            guard let message = unsafe ReadReplyMessage(decoding: body) else { return false }
-            handleReadReply(to: header.requestID, epoch, on: link) { _ in message.reply }
-            return true
-        case .writeBatchReply:
-            while let id = reader.nextID() { handleWriteReply(.accepted, to: id, epoch, on: link) }
-        case .versionBatchReply:
-            while let (id, version) = reader.nextVersion() {
-                handleReadReply(to: id, epoch, on: link) { wantsValue in
-                    guard version != .zero else { return .absent() }
-                    // The owner would have sent a requested value, so a bare version means a
-                    // tombstone.
-                    return ReplicaReadReply(
-                        version: version, state: wantsValue ? .tombstone : .value)
-                }
-            }
-        case .readBatchReply:
-            while let (id, record) = reader.nextRecord() {
-                guard record.kind == .value else { return false }
-                handleReadReply(to: id, epoch, on: link) { _ in
-                    ReplicaReadReply(version: record.version, state: .value, record: record)
-                }
-            }
-        default: return false
-        }
-        return reader.isAtEnd
+        return unsafe FanOutReplies.decode(
+            header, body, write: { handleWriteReply($1, to: $0, epoch, on: link) },
+            read: { handleReadReply(to: $0, epoch, on: link, $1) })
     }
 
     private func handleWriteReply(
@@ -64,9 +35,6 @@ extension ClientEventLoop {
     }
 
     /// Passes a replica's read reply to the state machine that counts the read's quorum.
-    ///
-    /// - Parameter reply: Builds the reply, given whether the value was requested. Returns nil if
-    ///   the node does not own the key.
     private func handleReadReply(
         to id: UInt64, _ epoch: UInt64, on link: NodeLink, _ reply: (Bool) -> ReplicaReadReply?
     ) {
@@ -79,11 +47,7 @@ extension ClientEventLoop {
             return fallBack(fanOut, refreshingTo: epoch, from: link)
         }
         observe(reply.version.clock.rawValue)
-        // A recovering owner may return a value whose tombstone was purged, and the other owners'
-        // batched replies would not reveal that (rule T4).
-        if reply.isRecovering, reply.isStoredRecord, fanOut.read?.level == .one {
-            return fallBack(fanOut)
-        }
+        guard fanOut.read?.clientMayCount(reply) == true else { return fallBack(fanOut) }
         guard let owner = fanOut.read?.owners[index],
             let step = fanOut.read?.receive(reply, from: owner)
         else { return }
@@ -142,15 +106,12 @@ extension ClientEventLoop {
         switch step {
         case .wait: break
         case .send(let requests): sendReads(requests, of: fanOut)
-        case .finish(.value(let record)) where record.key == fanOut.key:
-            let entry = Entry(
-                value: record.value, contentType: record.contentType, version: record.version,
-                expiry: record.expiry, mayBeStale: fanOut.read?.mayBeStale ?? true)
-            finish(fanOut.call, .init(result: .success(.entry(entry))))
-        case .finish(.absent), .finish(.tombstone), .finish(.expired), .finish(.evicted):
-            finish(fanOut.call, .init(result: .success(.entry(nil))))
-        // The owners disagree and need read repair, or too few of them replied.
-        case .readRepair, .finish: fallBack(fanOut)
+        case .finish(let outcome):
+            guard let response = fanOut.read?.clientResponse(outcome, of: fanOut.key) else {
+                return fallBack(fanOut)
+            }
+            finish(fanOut.call, .init(result: .success(response)))
+        case .readRepair: fallBack(fanOut)
         }
     }
 

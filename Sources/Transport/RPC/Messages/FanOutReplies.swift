@@ -1,0 +1,64 @@
+package import GrepvineDistCore
+
+/// Decodes the owners' replies to a client that coordinates: the Swift client or a simulated one.
+package enum FanOutReplies {
+    /// Calls `write` or `read` with the request ID of each reply in a frame, and returns false at a
+    /// malformed part. A read reply is built on demand, given whether the value was requested; it
+    /// is nil if the node does not own the key.
+    package static func decode(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer,
+        write: (UInt64, WriteCoordinator.Reply) -> Void,
+        read: (UInt64, (Bool) -> ReplicaReadReply?) -> Void
+    ) -> Bool {
+        var reader = BatchFrameReader(body)
+        switch FrameKind(rawValue: header.kind) {
+        case .writeReply:
+            guard let message = WriteReplyMessage(decoding: body) else { return false }
+            write(header.requestID, message.reply)
+            return true
+        case .readReply:
+            guard let message = ReadReplyMessage(decoding: body) else { return false }
+            read(header.requestID) { _ in message.reply }
+            return true
+        case .writeBatchReply: while let id = reader.nextID() { write(id, .accepted) }
+        case .versionBatchReply:
+            while let (id, version) = reader.nextVersion() {
+                read(id) { wantsValue in
+                    guard version != .zero else { return .absent() }
+                    // A bare version in place of a requested value means a tombstone.
+                    return ReplicaReadReply(
+                        version: version, state: wantsValue ? .tombstone : .value)
+                }
+            }
+        case .readBatchReply:
+            while let (id, record) = reader.nextRecord() {
+                guard record.kind == .value else { return false }
+                let reply = ReplicaReadReply(version: record.version, state: .value, record: record)
+                read(id) { _ in reply }
+            }
+        default: return false
+        }
+        return reader.isAtEnd
+    }
+}
+
+extension ReadCoordinator {
+    /// Whether a client may count this reply. A recovering owner may return a value whose tombstone
+    /// was purged, and the other owners' batched replies would not reveal that (rule T4).
+    package func clientMayCount(_ reply: ReplicaReadReply) -> Bool {
+        !(reply.isRecovering && reply.isStoredRecord && level == .one)
+    }
+
+    /// Returns the result of a client's read of `key`, or nil if a node must coordinate the read.
+    package func clientResponse(_ outcome: Outcome, of key: Key) -> Response? {
+        switch outcome {
+        case .value(let record) where record.key == key:
+            .entry(
+                Entry(
+                    value: record.value, contentType: record.contentType, version: record.version,
+                    expiry: record.expiry, mayBeStale: mayBeStale))
+        case .absent, .tombstone, .expired, .evicted: .entry(nil)
+        case .value, .failed: nil
+        }
+    }
+}
